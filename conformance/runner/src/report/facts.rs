@@ -209,7 +209,7 @@ fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth, screen: 
 
         facts.extend([("expected", expected), ("actual", actual), ("why", why)]);
         // All generated sequences have one description, which says nothing about this one.
-        if violation.why.is_none() && outcome.checked.model.findings.is_empty() {
+        if outcome.checked.model.findings.is_empty() {
             facts.extend(of_case(violation, outcome, depth));
         }
         facts.extend([("setup", setup), ("trace", steps)]);
@@ -220,9 +220,7 @@ fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth, screen: 
     facts.push(("expected", violation.expected.clone()));
     facts.push(("actual", violation.actual.clone()));
     facts.extend(violation.why.clone().map(|why| ("why", why)));
-    if depth == Depth::Full || violation.why.is_none() {
-        facts.extend(of_case(violation, outcome, depth));
-    }
+    facts.extend(of_case(violation, outcome, depth));
     if depth == Depth::Full {
         facts.push(("steps", notation::lines(&violation.trace).join("\n")));
     }
@@ -304,7 +302,7 @@ fn repeats_steps(evidence: &[LoggedDatagram], trace: &Trace, outcome: &Outcome) 
 /// Says what the test case is for, and what it does.
 fn of_case(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<Fact> {
     let mut facts = Vec::from_iter(purpose(violation, outcome, depth).map(|it| ("purpose", it)));
-    if depth != Depth::Brief {
+    if depth == Depth::Full || (depth == Depth::Normal && violation.why.is_none()) {
         facts.extend(outcome.description.clone().map(|about| ("about", about)));
     }
     facts
@@ -471,7 +469,10 @@ mod tests {
 
     #[test]
     fn a_case_that_fails_its_own_rule_says_what_it_was_written_to_detect() {
-        let purpose = |id, rule| fact(&failure(id, Violation::new(rule, "x", "y")), "purpose");
+        let purpose = |id, rule| {
+            let why = Some("a reason".to_owned());
+            fact(&failure(id, Violation { why, ..Violation::new(rule, "x", "y") }), "purpose")
+        };
 
         for (id, rule) in [
             ("MGP1-SYN-003/string-forms", "MGP1-SYN-003"),
