@@ -259,7 +259,7 @@ impl Layout {
 
     fn groups(self, results: &Results) -> String {
         let leading = self.leading(results, &problems_of(results));
-        let line = |group: &Group<'_>| self.screen.fill("", &group.line(&leading));
+        let line = |group: &Group<'_>| self.screen.fill("", &group.line(&leading, self.screen));
         Group::all(results).iter().map(line).collect()
     }
 

@@ -5,9 +5,11 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::fmt;
 
 use serde::Serialize;
 
+use super::Screen;
 use crate::cases::Level;
 use crate::run::{DependsOn, Outcome, OutcomeStatus, Results};
 use crate::text::counted;
@@ -16,9 +18,35 @@ use crate::verdict::{Difference, Verdict, Violation};
 /// The number of failures from which the JSON report names the first one.
 const MIN_FAILURES: usize = 3;
 
+/// The characters that a terminal shows of what a group has in common, which fill about two rows.
+const MAX_LIKENESS: usize = 200;
+
+/// What the failures of a group have in common.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Likeness<'a> {
+    Difference(&'a Difference),
+    /// The failures have no typed difference, but the same words.
+    Words { expected: &'a str, actual: &'a str },
+}
+
+impl<'a> Likeness<'a> {
+    fn of(Violation { difference, expected, actual, .. }: &'a Violation) -> Self {
+        difference.as_ref().map_or(Self::Words { expected, actual }, Self::Difference)
+    }
+}
+
+impl fmt::Display for Likeness<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Difference(difference) => difference.fmt(f),
+            Self::Words { expected, actual } => write!(f, "expected: {expected}; actual: {actual}"),
+        }
+    }
+}
+
 /// Two or more failures, or warnings, of one implementation that have the same difference.
 pub(super) struct Group<'a> {
-    difference: &'a Difference,
+    likeness: Likeness<'a>,
     /// The outcomes for each violated rule. The largest part is first, and so is its shortest
     /// outcome.
     parts: Vec<Vec<&'a Outcome>>,
@@ -30,18 +58,18 @@ impl<'a> Group<'a> {
         let mut parts: BTreeMap<_, BTreeMap<&str, Vec<&Outcome>>> = BTreeMap::new();
         for outcome in &results.outcomes {
             let Some(violation) = violation_of(outcome) else { continue };
-            let Some(difference) = &violation.difference else { continue };
-            let group = parts.entry((outcome.status(), &outcome.implementation, difference));
+            let likeness = Likeness::of(violation);
+            let group = parts.entry((outcome.status(), &outcome.implementation, likeness));
             group.or_default().entry(violation.requirement.as_str()).or_default().push(outcome);
         }
 
-        let group = |((_, _, difference), rules): (_, BTreeMap<_, Vec<&'a Outcome>>)| {
+        let group = |((_, _, likeness), rules): (_, BTreeMap<_, Vec<&'a Outcome>>)| {
             let mut parts = Vec::from_iter(rules.into_values());
             for part in &mut parts {
                 part.sort_by_key(|outcome| (distance(outcome).0, length(outcome)));
             }
             parts.sort_by_key(|part| Reverse(part.len()));
-            Self { difference, parts }
+            Self { likeness, parts }
         };
         let mut groups = Vec::from_iter(parts.into_iter().map(group).filter(|it| it.size() > 1));
         groups.sort_by_key(|group| (group.first().status(), Reverse(group.size())));
@@ -66,7 +94,7 @@ impl<'a> Group<'a> {
     }
 
     /// Describes the group. Its example is one of the `described` outcomes, if it has one of them.
-    pub(super) fn line(&self, described: &[&Outcome]) -> String {
+    pub(super) fn line(&self, described: &[&Outcome], screen: Screen) -> String {
         let count_rule = |part: &Vec<&Outcome>| {
             let rule = part[0].violated()[0];
             // A control case has confirmed each of these.
@@ -85,7 +113,7 @@ impl<'a> Group<'a> {
             "{}: {} of {rules}: {}, for example in {}",
             example.implementation,
             counted(self.size(), noun),
-            self.difference,
+            screen.clip(&self.likeness.to_string(), 1, MAX_LIKENESS),
             example.case
         )
     }
@@ -93,7 +121,7 @@ impl<'a> Group<'a> {
 
 /// Returns one line for each group.
 pub(super) fn lines(results: &Results) -> Vec<String> {
-    Group::all(results).iter().map(|group| group.line(&[])).collect()
+    Group::all(results).iter().map(|group| group.line(&[], Screen::default())).collect()
 }
 
 /// Returns the violation of a failure or a warning. A crash is never part of a group.

@@ -438,13 +438,28 @@ fn the_clusters_of_a_wide_interop_matrix_have_numbers() {
 
 #[test]
 fn the_console_counts_failures_that_hardly_anybody_would_read() {
-    let fail = || Verdict::fail("MGP1-STO-006", "the greater one", "the other one");
-    let failure = |number| outcome(&format!("MGP1-STO-006/{number}"), Needs::Core, fail());
+    let fail = |number| Verdict::fail("MGP1-STO-006", "the greater one", format!("entry {number}"));
+    let failure = |number| outcome(&format!("MGP1-STO-006/{number}"), Needs::Core, fail(number));
     let results = Results { outcomes: (0..50).map(failure).collect(), ..Results::default() };
 
     let text = console::render(&results);
     assert_eq!(text.matches("FAIL ").count(), 10);
     assert!(text.contains("\n40 more: MGP1-STO-006 (40)\n"));
+}
+
+#[test]
+fn identical_failures_share_a_line_and_leave_room_for_another_failure() {
+    let failure = |number| {
+        let actual = if number < 20 { "accepted" } else { "a crash" };
+        let verdict = Verdict::fail("MGP1-JSN-004", "rejected", actual);
+        outcome(&format!("MGP1-JSN-004/{number}"), Needs::Codec, verdict)
+    };
+    let results = Results { outcomes: (0..21).map(failure).collect(), ..Results::default() };
+
+    let text = console::render(&results);
+    assert!(text.contains("20 failures of MGP1-JSN-004: expected: rejected; actual: accepted,"));
+    let described = Vec::from_iter(text.lines().filter(|line| line.starts_with("FAIL ")));
+    assert_eq!(described, ["FAIL broken MGP1-JSN-004/20", "FAIL broken MGP1-JSN-004/0"]);
 }
 
 /// A failure without a typed difference, ten about the store, and then 24 of two rules that lack a
@@ -518,7 +533,7 @@ fn ten_long_failures_fit_on_two_screens_and_show_their_culprits() {
         let mut outcome = outcome(&format!("MGP1-STO-006/{number}"), Needs::Wire, Verdict::Pass);
         let mut culprit = outcome.datagrams[1].clone();
         culprit.bytes = b"{\"the culprit\":\"\xff\"}".to_vec();
-        let violation = Violation::new("MGP1-STO-006", "x ".repeat(999), "y ".repeat(999));
+        let violation = Violation::new("MGP1-STO-006", "x ".repeat(999 + number), "y ".repeat(999));
         outcome.verdict = Verdict::Fail(Violation { evidence: vec![culprit], ..violation }.into());
         outcome.datagrams = vec![outcome.datagrams[0].clone(); 400];
         Outcome { log: Some("a line of another case\n".repeat(80)), ..outcome }
