@@ -199,6 +199,9 @@ impl Interop {
             return results;
         }
 
+        let is_java = |node: &Participant| node.implementation.reference == Some(Reference::Java);
+        results.uses_jdk = participants.iter().any(is_java);
+
         let lineups = self.lineups(&Vec::from_iter(&participants));
         self.run_scenarios(&lineups, progress, &mut results);
         self.review_known_failures(&participants, &mut results);

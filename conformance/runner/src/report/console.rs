@@ -65,10 +65,10 @@ pub fn render(results: &Results) -> String {
 /// Which test cases the reader is interested in.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Focus {
-    /// The whole run. Problems come with the matrix, and a known failure is only named.
+    /// The whole run. Problems come with the matrix.
     #[default]
     WholeRun,
-    /// The test cases that the reader named. Known failures are described, and there is no matrix.
+    /// The test cases that the reader named. There is no matrix.
     NamedCases,
 }
 
@@ -188,7 +188,7 @@ impl Layout {
         let mut sections = self.diagnoses(results, problems.len());
         let mut rest = String::new();
         for outcome in shown {
-            if !self.describes(outcome) {
+            if !is_described(outcome) {
                 let reason = outcome.known_failure.as_deref().unwrap_or_default();
                 let reason = self.screen.clip(reason, 1, MAX_KNOWN_REASON);
                 rest += &block(self.screen, &heading(outcome), &[("known", reason)]);
@@ -200,7 +200,7 @@ impl Layout {
         }
 
         rest += &self.screen.fill("", &self.screen.clip(&self::others(counted), 1, NOTE_WIDTH));
-        let described = problems.iter().filter(|outcome| self.describes(outcome)).count();
+        let described = problems.iter().filter(|outcome| is_described(outcome)).count();
         if described > 1 && !self.saves_evidence {
             rest += "For all datagrams and logs, add --html FILE or --bundle DIR.\n";
         }
@@ -213,7 +213,7 @@ impl Layout {
     /// Returns the first problem of each implementation, and of all clusters together. A problem
     /// that fails the run comes before a warning.
     fn leading<'a>(self, results: &Results, problems: &[&'a Outcome]) -> Vec<&'a Outcome> {
-        let mut leading = Vec::from_iter(problems.iter().copied().filter(|it| self.describes(it)));
+        let mut leading = Vec::from_iter(problems.iter().copied().filter(|it| is_described(it)));
         leading
             .sort_by_key(|it| matches!(it.status(), OutcomeStatus::Warning | OutcomeStatus::Known));
         keep_first_of_each(&mut leading, |it| it.cluster.is_none().then_some(&it.implementation));
@@ -234,11 +234,6 @@ impl Layout {
     fn was_described(self, outcome: &Outcome, results: &Results) -> bool {
         self.follows_progress
             && results.announced.contains(&describe_on(self.screen, outcome, Depth::Normal))
-    }
-
-    /// Returns whether a problem is described, and not only named.
-    fn describes(self, outcome: &Outcome) -> bool {
-        outcome.status() != OutcomeStatus::Known || self.focus == Focus::NamedCases
     }
 
     /// Describes a problem, unless the progress has done so.
@@ -293,6 +288,11 @@ impl Layout {
         }
         text
     }
+}
+
+/// Returns whether a problem is described, and not only named.
+fn is_described(outcome: &Outcome) -> bool {
+    outcome.status() != OutcomeStatus::Known || outcome.invocation.options.is_verbose
 }
 
 /// Removes each item that has the same key as an earlier item.

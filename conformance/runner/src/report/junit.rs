@@ -23,6 +23,7 @@ use quick_junit::{
 
 use super::about::About;
 use super::{console, facts, printable};
+use crate::cases::Needs;
 use crate::run::{Conformance, Mode, NotRun, Outcome, OutcomeStatus, ProfileVerdict, Results};
 use crate::spec::groups;
 
@@ -84,7 +85,7 @@ impl Suites<'_> {
                     (suite.clone(), suite, cluster.scenario)
                 }
                 None => {
-                    let suite = format!("{}.{}", outcome.implementation, outcome.needs.name());
+                    let suite = format!("{}.{}", outcome.implementation, route(outcome.needs));
                     let class = format!("{suite}.{}", groups::of(&outcome.case));
                     (suite, class, outcome.case.as_str())
                 }
@@ -117,7 +118,8 @@ impl Suites<'_> {
         }
     }
 
-    /// Adds each implementation's coverage to its profiles, and the warnings to the first suite.
+    /// Adds each implementation's coverage to its profiles. The first suite gets the warnings, and
+    /// the JDK if the run has used one.
     fn add_properties(&mut self, results: &Results) {
         for coverage in &results.coverage {
             let name = format!("{}.profiles", coverage.implementation);
@@ -130,6 +132,9 @@ impl Suites<'_> {
         }
 
         if let Some(first) = self.by_name.values_mut().next() {
+            if let Some(jdk) = self.about.jdk.as_deref().filter(|_| results.uses_jdk) {
+                first.add_property(("jdk", jdk));
+            }
             let warnings = super::adapter::with_warnings(results);
             first.add_properties(warnings.iter().map(|text| (xml("warning"), xml(text))));
             if !warnings.is_empty() {
@@ -138,6 +143,11 @@ impl Suites<'_> {
             }
         }
     }
+}
+
+/// Names the way to reach a node. In the name of a test suite, `core` would pass for the profile.
+fn route(needs: Needs) -> &'static str {
+    if needs == Needs::Core { "state-machine" } else { needs.name() }
 }
 
 /// Prepares a text that can quote a node. The XML writer would delete its tabs and control
@@ -203,7 +213,6 @@ fn suite(name: &str, about: &About) -> TestSuite {
         ("specification", crate::spec::versions::latest()),
         ("seed", &about.seed.to_string()),
         ("platform", &about.platform),
-        ("jdk", about.jdk.as_deref().unwrap_or("none")),
     ] {
         suite.add_property((key, value));
     }

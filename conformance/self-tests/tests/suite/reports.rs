@@ -381,14 +381,13 @@ fn a_run_that_fails_without_a_violation_ends_with_its_error_and_not_with_a_warni
 }
 
 #[test]
-fn a_known_failure_is_described_only_if_the_user_names_test_cases() {
+fn a_known_failure_is_described_only_in_a_verbose_run() {
     let mut results = results();
     results.outcomes.retain(|outcome| outcome.known_failure.is_some());
-    assert!(
-        in_terminal(&results).starts_with("KNOWN broken MGP1-JSN-004/a\n  known     issue 12\n")
-    );
-
     let named = Layout { focus: console::Focus::NamedCases, ..Layout::default() };
+    assert!(named.render(&results).starts_with("KNOWN broken MGP1-JSN-004/a\n  known     issue 12\n"));
+
+    results.outcomes[0].invocation.options.is_verbose = true;
     assert!(named.render(&results).contains("  expected  x\n"));
 }
 

@@ -5,14 +5,12 @@ use serde_json::{Value, json};
 use super::Narrator;
 use super::ranges::list;
 use crate::notation::values;
-use crate::oracle::frame;
 use crate::spec::fixtures::{Arrival, LocalWrite, TimelineStep};
 use crate::trace::{Moment, Step, StepKind};
 use crate::virtual_time::config;
 
 /// A message with more bytes of `data` states their number, because a failure may cut its line.
 const LONG_DATA: usize = 300;
-const ZLIB_DEFAULT_LEVEL: u32 = 6;
 
 impl Narrator<'_> {
     /// Returns the actions of a step. `previous` is the time of the step before, and
@@ -173,21 +171,9 @@ impl Narrator<'_> {
     }
 }
 
-/// Returns the size of long data, and says if it compresses badly, because that decides how much of
-/// it fits into the node's datagrams.
 fn size_if_long(data: &Value) -> Option<String> {
-    let text = data.to_string();
-    let size = text.len();
-    if size <= LONG_DATA {
-        return None;
-    }
-
-    let compressed = frame::deflate(text.as_bytes(), ZLIB_DEFAULT_LEVEL).len();
-    Some(if compressed > size / 2 {
-        format!("{size} bytes of data, so irregular that zlib would leave about {compressed}")
-    } else {
-        format!("{size} bytes of data")
-    })
+    let size = data.to_string().len();
+    (size > LONG_DATA).then(|| format!("{size} bytes of data"))
 }
 
 /// Completes the sentence "The node …".
