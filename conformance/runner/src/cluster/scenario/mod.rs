@@ -181,12 +181,17 @@ impl Scenario {
         let text = crate::read_text(file).map_err(|error| in_file(&error))?;
 
         let is_json = file.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json"));
-        let scenario: Self = if is_json {
-            serde_json::from_str(&text).map_err(|error| in_file(&error))?
+        let (scenario, fields): (Self, Option<Map<String, Value>>) = if is_json {
+            let scenario = serde_json::from_str(&text).map_err(|error| in_file(&error))?;
+            (scenario, serde_json::from_str(&text).ok())
         } else {
-            Self::parse_toml(&text).map_err(|error| in_file(&error))?
+            (Self::parse_toml(&text).map_err(|error| in_file(&error))?, toml::from_str(&text).ok())
         };
 
+        // Every field has a default, so a file that has lost its contents would pass.
+        if fields.is_none_or(|fields| fields.is_empty()) {
+            return Err(in_file(&"the scenario is empty; see `mumbai-conformance spec scenarios`"));
+        }
         scenario.check().map_err(|error| in_file(&error))?;
         Ok(scenario)
     }
@@ -267,6 +272,11 @@ mod tests {
             format!("[[events]]\nat = '1s'\nwrite = {{ node = 0, key = 'k', {write} }}")
         };
         for (text, why) in [
+            (String::new(), "the scenario is empty"),
+            ("\u{feff}# nodes = 3\r\n".to_owned(), "the scenario is empty"),
+            (event(&format!("value = {}{}", "[".repeat(29), "]".repeat(29))), "with json.depth"),
+            (event("value = 1, keys = 11").replace("'k'", &format!("'{}'", "k".repeat(254))), "entry.key"),
+            ("parameters = { fanout = 0 }".to_owned(), "`fanout` must be at least 1"),
             (event("value = 2026-12-23"), "event 1: JSON has no such value"),
             (event("value = inf"), "event 1: JSON has no such value"),
             (event("value = { a = [nan] }"), "event 1: JSON has no such value"),
@@ -298,6 +308,9 @@ mod tests {
             let fault = read("a.toml", text.as_bytes()).unwrap_err();
             assert!(fault.contains(why), "{fault}");
             assert!(!fault.contains('\n'), "{fault}");
+        }
+        for text in ["{}", "[]"] {
+            assert!(read("a.json", text.as_bytes()).unwrap_err().contains("the scenario is empty"));
         }
     }
 }

@@ -93,7 +93,7 @@ impl Scenario {
         }
     }
 
-    fn setup(&self, checks_datagrams: bool) -> Setup {
+    pub(super) fn setup(&self, checks_datagrams: bool) -> Setup {
         let probability = |share| Probability::new(share).unwrap_or_default();
         let latency = Latency { median: self.latency, sigma: 0.4 };
         let mut setup = Setup::new(self.nodes, self.seed);

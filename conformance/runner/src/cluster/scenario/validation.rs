@@ -5,7 +5,10 @@ use simulation::time::Micros;
 
 use super::{Scenario, ScenarioEvent, Write};
 use crate::cluster::EPOCH;
+use crate::implementation::adapter::in_process::RustInProcess;
 use crate::implementation::misplaced::field_names;
+use crate::implementation::{Adapter, AdapterError};
+use crate::oracle::json;
 use crate::oracle::store::Entry;
 use crate::spec::parameters;
 
@@ -50,6 +53,7 @@ impl Scenario {
             }
         }
         self.check_parameters()?;
+        self.check_ranges()?;
 
         for (number, event) in self.events.iter().enumerate() {
             event.check(self).map_err(|error| format!("event {}: {error}", number + 1))?;
@@ -86,6 +90,27 @@ impl Scenario {
             ));
         }
         Ok(())
+    }
+
+    /// Checks the parameters against the ranges of chapter 11. The built-in node accepts exactly
+    /// those ranges.
+    fn check_ranges(&self) -> Result<(), String> {
+        let mut config = json!({"nodeId": "n", "host": "127.0.0.1", "port": 1, "randomSeed": 1});
+        for (name, value) in self.setup(true).config {
+            // The range of `sealWindow` depends on `keys`. Other fields may be for another adapter.
+            if value.is_number() || name == "keys" {
+                config[name] = value;
+            }
+        }
+
+        let now = json!({"mono": 0, "wall": EPOCH});
+        let create = json!({"op": "create", "node": "n", "now": now, "config": config});
+        match RustInProcess::default().request(create) {
+            Err(AdapterError::Refused { message, .. }) => Err(format!(
+                "nodes refuse the parameters: {message}; see `mumbai-conformance spec 11`"
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// Checks that a simulation of this size fits into a few gigabytes of memory.
@@ -200,7 +225,10 @@ impl Write {
         let entry = json!({
             "value": self.value, "timestamp": EPOCH, "sourceNode": "n", "registered": self.registered,
         });
-        let checked = Entry::check(&self.key, &entry).map(drop);
-        checked.map_err(|reason| format!("nodes refuse it with {reason}; shorten its key or value"))
+        let longest_key = self.keys().pop().unwrap_or_default();
+        // The limit on nesting applies to the whole message that carries the entry.
+        let message = json!({"data": {"entries": {&longest_key: entry}}}).to_string();
+        let checked = Entry::check(&longest_key, &entry).and(json::parse(message.as_bytes()));
+        checked.map(drop).map_err(|reason| format!("nodes refuse it with {reason}; shorten its key or value"))
     }
 }
