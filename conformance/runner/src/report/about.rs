@@ -5,7 +5,9 @@ use std::time::SystemTime;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::implementation::command::process_group::signal_status;
 use crate::implementation::jdk::Jdk;
+use crate::run::Results;
 use crate::spec::versions;
 
 /// The version that every report names, because a later suite can reach another verdict.
@@ -14,6 +16,14 @@ pub(crate) const SUITE_VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Names the suite's release, and the version of the specification that it checks.
 pub(crate) fn suite_and_specification() -> String {
     format!("mumbai-conformance {SUITE_VERSION}, specification {}", versions::latest())
+}
+
+/// Returns the status with which the process exits after it has reported these results.
+pub(super) fn exit_status(results: &Results) -> i32 {
+    /// The status after SIGKILL, which leaves the empty report that a run writes at its start.
+    const KILLED: i32 = 137;
+
+    if results.is_interrupted { signal_status().unwrap_or(KILLED) } else { results.exit_status().into() }
 }
 
 /// The circumstances of a run.

@@ -84,6 +84,8 @@ fn a_suite_that_is_killed_leaves_no_nodes_and_reports_that_it_was_interrupted() 
         wait_for(|| has_exited(written.trim()).then_some(()));
         let report = std::fs::read_to_string(report).unwrap();
         assert!(report.contains(r#""interrupted":true"#), "{report}");
+        let status = 128 + signal.as_raw();
+        assert!(report.contains(&format!(r#""exitStatus":{status},"#)), "{report}");
     }
 }
 

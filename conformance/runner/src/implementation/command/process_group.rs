@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::{Deref, DerefMut};
 use std::process::{Child, Command, ExitStatus};
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 #[cfg(unix)]
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
@@ -41,6 +41,14 @@ static GROUPS: LazyLock<Mutex<Groups>> =
 
 /// What to do before a signal ends the suite.
 static LAST_ACT: Mutex<Option<LastAct>> = Mutex::new(None);
+
+/// The status with which a signal is ending the suite.
+static SIGNAL_STATUS: OnceLock<i32> = OnceLock::new();
+
+/// Returns the status with which the suite exits, once a signal has arrived.
+pub(crate) fn signal_status() -> Option<i32> {
+    SIGNAL_STATUS.get().copied()
+}
 
 type LastAct = Box<dyn FnOnce() + Send>;
 
@@ -284,6 +292,7 @@ impl Drop for Registered {
 /// Ends all groups, deletes the temporary directories, and exits with that status.
 #[cfg(unix)]
 fn exit(status: i32) -> ! {
+    SIGNAL_STATUS.get_or_init(|| status);
     // Both locks stay, so that no other thread finishes the run or starts a process.
     let mut last_act = lock(&LAST_ACT);
     if let Some(last_act) = last_act.take() {

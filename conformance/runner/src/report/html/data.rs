@@ -79,7 +79,7 @@ pub(super) fn of(results: &Results, about: &About, cases: &[Case]) -> (Value, St
         "about": AboutRecord::of(about),
         "seconds": results.took.as_secs_f64(),
         "java": if results.uses_jdk { about.jdk.as_ref() } else { None },
-        "exitStatus": results.exit_status(),
+        "exitStatus": report::about::exit_status(results),
         "headline": results.headline(),
         "isConformant": results.is_conformant(),
         "profiles": results.profiles,

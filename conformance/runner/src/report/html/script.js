@@ -124,7 +124,8 @@
   const soleSummary = data.standings.length === 1 && (data.exitStatus === 0 || data.counts.fail > 0) && data.standings[0].summary;
   function summary() {
     const { counts, about, headline } = data;
-    const kind = { 1: 'fail', 3: 'error', 4: 'inconclusive' }[data.exitStatus] || (data.isConformant || (data.interop && !counts.known) ? 'pass' : 'known');
+    const success = data.isConformant || (data.interop && !counts.known) ? 'pass' : 'known';
+    const kind = { 0: success, 1: 'fail', 4: 'inconclusive' }[data.exitStatus] || (counts.fail ? 'fail' : 'error');
     const words = { pass: 'passed', warning: 'with a warning', error: 'with an error', known: 'known to fail' };
     const totals = VERDICTS.filter(verdict => verdict !== 'fail' && counts[verdict]).map(verdict => `${number(counts[verdict])} ${words[verdict] || verdict}`).join(', ');
     const unit = data.interop ? 'scenarios' : 'test cases';

@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::cases::Case;
 use crate::implementation::command::show;
 use crate::interop::ClusterEvidence;
-use crate::report::about::About;
+use crate::report::about::{self, About};
 use crate::report::datagram::{self, DatagramRecord};
 use crate::report::trace::lines_of_pass;
 use crate::report::{FirstFailure, adapter, console, facts, first_failures};
@@ -36,7 +36,7 @@ const PASSED_BYTES: usize = 1_400;
 struct Overview<'a> {
     about: AboutRecord<'a>,
     seconds: f64,
-    exit_status: u8,
+    exit_status: i32,
     interrupted: bool,
     counts: StatusCounts,
     stale_known_failures: &'a [StaleFailure],
@@ -47,7 +47,7 @@ impl<'a> Overview<'a> {
         Self {
             about: AboutRecord::of(about),
             seconds: results.took.as_secs_f64(),
-            exit_status: results.exit_status(),
+            exit_status: about::exit_status(results),
             interrupted: results.is_interrupted,
             counts: StatusCounts::of(results),
             stale_known_failures: &results.stale,
