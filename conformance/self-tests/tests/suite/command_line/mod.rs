@@ -2,6 +2,7 @@
 #![cfg(unix)]
 
 mod action;
+mod destinations;
 
 use std::ffi::OsStr;
 use std::os::unix::fs::PermissionsExt;
