@@ -35,7 +35,7 @@ class Stage:
 
 def read_stages():
     """A TOML block adds or replaces fields of the file, and so begins a new stage."""
-    stages, file = [], {}
+    stages, file = [Stage({}, [])], {}
     for language, block in re.findall(r"```(toml|console)\n(.*?)```", PAGE, re.DOTALL):
         if language == "toml":
             file = file | tomllib.loads(block)
@@ -46,10 +46,13 @@ def read_stages():
 
 
 def write_project(file, directory):
-    adapter = shlex.join([sys.executable, "-c", ADAPTER.format(profiles=file["profiles"])])
+    adapter = shlex.join([sys.executable, "-c", ADAPTER.format(profiles=file.get("profiles"))])
     directory.mkdir()
     node = directory / "my-node"
-    node.write_text(f'#!/bin/sh\n[ "$1" = adapter ] && exec {adapter}\nexec {shlex.quote(built(NODE))} run "$@"\n')
+    rust = shlex.quote(built(NODE))
+    commands = f'adapter) exec {adapter};; decode) exec {rust} decode;; *) exec {rust} run "$@";;'
+    node.write_text(f"#!/bin/sh\ncase $1 in {commands} esac\n")
+    (directory / "decoder.py").write_text(re.search(r"```python\n(.*?)```", PAGE, re.DOTALL)[1])
     node.chmod(0o755)
     (directory / "my-node.toml").write_text("".join(f"{name} = {json.dumps(value)}\n" for name, value in file.items()))
 
@@ -81,7 +84,7 @@ def test_a_node_without_sync_fails_only_a_basic_case_among_the_cases_about_membe
     package = shutil.copytree(ROOT / "python-node/mumbai_gossip", tmp_path / "mumbai_gossip")
     receive = package / "_protocol/machine/receive.py"
     receive.write_text(receive.read_text().replace('if m.type == "SYNC":', "if False:"))
-    file = read_stages()[0].file
+    file = read_stages()[1].file
     wire = file["wire"].replace("./my-node", f"{shlex.quote(sys.executable)} -m mumbai_gossip run")
     (tmp_path / "my-node.toml").write_text(f'name = "my-node"\nprofiles = ["core"]\nwire = {json.dumps(wire)}\n')
 
