@@ -215,7 +215,9 @@ impl Output {
             let bundles = self.bundle.as_ref().filter(|directory| bundle::owns(directory, file));
             if let Some(other) = same.map(|(user, _)| *user).or(bundles.map(|_| "--bundle")) {
                 let file = file.display();
-                return Err(format!("{other} and {option} both use {file}; give each its own file"));
+                return Err(format!(
+                    "{other} and {option} both use {file}; give each its own file"
+                ));
             }
             taken.push((option, file));
         }

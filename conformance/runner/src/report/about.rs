@@ -23,7 +23,11 @@ pub(super) fn exit_status(results: &Results) -> i32 {
     /// The status after SIGKILL, which leaves the empty report that a run writes at its start.
     const KILLED: i32 = 137;
 
-    if results.is_interrupted { signal_status().unwrap_or(KILLED) } else { results.exit_status().into() }
+    if results.is_interrupted {
+        signal_status().unwrap_or(KILLED)
+    } else {
+        results.exit_status().into()
+    }
 }
 
 /// The circumstances of a run.

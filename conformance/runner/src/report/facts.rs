@@ -192,7 +192,12 @@ fn until_crash(outcome: &Outcome, depth: Depth) -> &[LoggedDatagram] {
     last(&all[..end], shown)
 }
 
-fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth, screen: Screen) -> Vec<Fact> {
+fn of_violation(
+    violation: &Violation,
+    outcome: &Outcome,
+    depth: Depth,
+    screen: Screen,
+) -> Vec<Fact> {
     let requirement = violation.requirement;
     let mut facts = vec![("rule", format!("{requirement} {}", requirement.requirement().sentence))];
     let datagrams = shown_datagrams(violation, outcome, depth);
@@ -501,7 +506,8 @@ mod tests {
     fn a_later_failure_has_no_steps_and_no_text_about_its_rust_case() {
         let trace = Trace::of(vec![crate::trace::Step::action("a step")]);
         let violation = Violation { trace, ..Violation::new("MGP1-JSN-004", "x", "y") };
-        let facts = of(&failure("MGP1-JSN-004/datagrams", violation), Depth::Brief, Screen::default());
+        let facts =
+            of(&failure("MGP1-JSN-004/datagrams", violation), Depth::Brief, Screen::default());
         let labels = Vec::from_iter(facts.into_iter().map(|(label, _)| label));
         assert_eq!(labels, ["rule", "expected", "actual"]);
     }

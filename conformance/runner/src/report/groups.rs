@@ -26,7 +26,10 @@ const MAX_LIKENESS: usize = 200;
 enum Likeness<'a> {
     Difference(&'a Difference),
     /// The failures have no typed difference, but the same words.
-    Words { expected: &'a str, actual: &'a str },
+    Words {
+        expected: &'a str,
+        actual: &'a str,
+    },
 }
 
 impl<'a> Likeness<'a> {

@@ -302,6 +302,6 @@ fn an_interrupted_run_reports_the_scenarios_that_have_finished() {
     assert_eq!(suite.wait_with_output().unwrap().status.code(), Some(143));
 
     let report: Value = serde_json::from_str(&read(directory.path(), "report.json")).unwrap();
-    assert_eq!(report["exitStatus"], 130);
+    assert_eq!(report["exitStatus"], 143);
     assert_eq!(report["cells"][0]["status"], "pass");
 }

@@ -385,7 +385,9 @@ fn a_known_failure_is_described_only_in_a_verbose_run() {
     let mut results = results();
     results.outcomes.retain(|outcome| outcome.known_failure.is_some());
     let named = Layout { focus: console::Focus::NamedCases, ..Layout::default() };
-    assert!(named.render(&results).starts_with("KNOWN broken MGP1-JSN-004/a\n  known     issue 12\n"));
+    assert!(
+        named.render(&results).starts_with("KNOWN broken MGP1-JSN-004/a\n  known     issue 12\n")
+    );
 
     results.outcomes[0].invocation.options.is_verbose = true;
     assert!(named.render(&results).contains("  expected  x\n"));

@@ -275,7 +275,10 @@ mod tests {
             (String::new(), "the scenario is empty"),
             ("\u{feff}# nodes = 3\r\n".to_owned(), "the scenario is empty"),
             (event(&format!("value = {}{}", "[".repeat(29), "]".repeat(29))), "with json.depth"),
-            (event("value = 1, keys = 11").replace("'k'", &format!("'{}'", "k".repeat(254))), "entry.key"),
+            (
+                event("value = 1, keys = 11").replace("'k'", &format!("'{}'", "k".repeat(254))),
+                "entry.key",
+            ),
             ("parameters = { fanout = 0 }".to_owned(), "`fanout` must be at least 1"),
             (event("value = 2026-12-23"), "event 1: JSON has no such value"),
             (event("value = inf"), "event 1: JSON has no such value"),

@@ -229,6 +229,8 @@ impl Write {
         // The limit on nesting applies to the whole message that carries the entry.
         let message = json!({"data": {"entries": {&longest_key: entry}}}).to_string();
         let checked = Entry::check(&longest_key, &entry).and(json::parse(message.as_bytes()));
-        checked.map(drop).map_err(|reason| format!("nodes refuse it with {reason}; shorten its key or value"))
+        checked
+            .map(drop)
+            .map_err(|reason| format!("nodes refuse it with {reason}; shorten its key or value"))
     }
 }

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::{Deref, DerefMut};
 use std::process::{Child, Command, ExitStatus};
-use std::sync::{Mutex, OnceLock};
 #[cfg(unix)]
 use std::sync::{Arc, LazyLock};
+use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 #[cfg(unix)]

@@ -43,7 +43,12 @@ impl Message {
 }
 
 /// Describes a datagram by its type, its data and the unusual fields of its envelope.
-pub(super) fn brief(datagram: &LoggedDatagram, trace: &Trace, is_deciding: bool, screen: Screen) -> String {
+pub(super) fn brief(
+    datagram: &LoggedDatagram,
+    trace: &Trace,
+    is_deciding: bool,
+    screen: Screen,
+) -> String {
     let Some(message) = Message::of(datagram) else { return whole(datagram, trace, screen) };
     let sends = sends(datagram, message.kind(), trace);
 

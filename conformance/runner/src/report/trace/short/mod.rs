@@ -73,7 +73,9 @@ impl ShortFailure {
         let mut short = Self {
             // Only a wrong value needs every character of the right one.
             expected: match violation.difference {
-                Some(Difference::Field { found: None, .. }) => cutting::cut(&reword(expected), screen),
+                Some(Difference::Field { found: None, .. }) => {
+                    cutting::cut(&reword(expected), screen)
+                }
                 _ => reword(expected),
             },
             // Several lines quote a command and its output, which must stay as they were.
@@ -125,13 +127,19 @@ fn brief(step: &Step) -> Option<Step> {
     }
 }
 
-fn rows(violation: &Violation, datagrams: &[LoggedDatagram], all: &[LoggedDatagram], screen: Screen) -> Vec<Row> {
+fn rows(
+    violation: &Violation,
+    datagrams: &[LoggedDatagram],
+    all: &[LoggedDatagram],
+    screen: Screen,
+) -> Vec<Row> {
     let trace = &violation.trace;
     let is_deciding = |datagram: &LoggedDatagram| {
         violation.deciding.as_ref().is_some_and(|it| is_same(it, datagram))
     };
     let deciding = datagrams.iter().find(|datagram| is_deciding(datagram));
-    let OwnSteps { shown: steps, implied } = own_steps(violation, deciding.map(|it| it.at_ms), screen);
+    let OwnSteps { shown: steps, implied } =
+        own_steps(violation, deciding.map(|it| it.at_ms), screen);
     let mut rows = Vec::from_iter(steps.iter().cloned().map(|step| Row { step, role: Role::Own }));
 
     let is_about_envelope = ENVELOPE_RULES.contains(&violation.requirement.as_str());

@@ -30,7 +30,11 @@ fn violation() -> Violation {
 
 fn steps(violation: &Violation, datagrams: &[LoggedDatagram]) -> Vec<String> {
     let words = |line: &str| Vec::from_iter(line.split_whitespace()).join(" ");
-    ShortFailure::of(violation, datagrams, datagrams, Screen::PAGE).steps.lines().map(words).collect()
+    ShortFailure::of(violation, datagrams, datagrams, Screen::PAGE)
+        .steps
+        .lines()
+        .map(words)
+        .collect()
 }
 
 #[test]
@@ -61,7 +65,11 @@ fn the_rejected_datagram_is_marked_and_an_input_is_not_repeated() {
     );
     let datagrams = [input, sent];
     assert_eq!(steps(&violation, &datagrams), ["100 ms p1 sends GOSSIP {}", &deciding]);
-    assert!(ShortFailure::of(&violation, &datagrams, &[], Screen::PAGE).setup.contains("p1 is 127.0.0.1:9001"));
+    assert!(
+        ShortFailure::of(&violation, &datagrams, &[], Screen::PAGE)
+            .setup
+            .contains("p1 is 127.0.0.1:9001")
+    );
 }
 
 #[test]
