@@ -62,14 +62,10 @@ pub(super) fn without_time(datagram: &LoggedDatagram) -> String {
 /// Returns the frame, the size and the text of a datagram.
 pub(super) fn content(bytes: &[u8]) -> String {
     let readable = sealed::readable(bytes);
-    let content = match oracle::frame::text_of(&readable) {
-        Ok((_, text))
-            if text.trim_ascii_start().starts_with(b"{") || str::from_utf8(&text).is_ok() =>
-        {
-            one_line(&text)
-        }
-        _ => oracle::beginning(bytes),
-    };
+    let text = oracle::frame::text_of(&readable).map_or(readable.to_vec(), |(_, text)| text);
+    let is_text = text.trim_ascii_start().starts_with(b"{")
+        || str::from_utf8(&text).is_ok_and(|text| !text.contains(char::is_control));
+    let content = if is_text { one_line(&text) } else { hex::encode(text) };
     let remark = match Reading::of(bytes) {
         Reading::Message(_) => String::new(),
         Reading::Version0(_) => "version 0: ".to_owned(),

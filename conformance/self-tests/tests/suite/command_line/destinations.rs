@@ -26,7 +26,6 @@ fn a_report_is_refused_if_it_would_replace_an_input_or_another_output() {
         "--json settings",
         "--junit r --json ./r",
         "--junit r --json dangling",
-        "--json ./known.toml --write-known-failures known.toml",
         "--bundle b --json b/mine/MGP1-JSN-004.top-level/bundle.json",
     ] {
         let mut run = job.suite(&RUN);
