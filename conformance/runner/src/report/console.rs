@@ -25,9 +25,9 @@ pub use super::progress::Ticker;
 /// cause, which is among the first.
 pub(super) const MAX_SHOWN: usize = 10;
 
-/// The number of problems that a terminal describes beside groups of failures. If many failures
+/// The number of problems that a terminal describes however large its groups are. If many failures
 /// have one difference, the others often come from the same bug.
-const MAX_SHOWN_BESIDE_GROUPS: usize = 3;
+const MIN_SHOWN: usize = 3;
 
 /// The number of test cases that a note names.
 const MAX_NAMED: usize = 2;
@@ -181,7 +181,8 @@ impl Layout {
                 || groups.iter().any(|group| group.contains(outcome))
         };
         let others = Vec::from_iter(problems.iter().copied().filter(|it| !is_elsewhere(it)));
-        let most = if groups.is_empty() { MAX_SHOWN } else { MAX_SHOWN_BESIDE_GROUPS };
+        let grouped = groups.iter().map(Group::size).sum();
+        let most = MAX_SHOWN.saturating_sub(grouped).max(MIN_SHOWN);
         let room = most.saturating_sub(leading.len()).min(others.len());
         let (shown, counted) = others.split_at(room);
 

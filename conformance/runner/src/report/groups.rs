@@ -92,7 +92,7 @@ impl<'a> Group<'a> {
         self.parts.iter().flatten().copied()
     }
 
-    fn size(&self) -> usize {
+    pub(super) fn size(&self) -> usize {
         self.outcomes().count()
     }
 
@@ -145,7 +145,12 @@ fn length(outcome: &Outcome) -> usize {
 /// Sorts the outcomes by status. Crashes and failed basic cases come first, then one outcome of each
 /// group, and then the other outcomes, those that rely on the fewest requirements first.
 pub fn in_order(results: &Results) -> Vec<&Outcome> {
-    let groups = Group::all(results);
+    let mut groups = Group::all(results);
+    // Cases that rely on one rule often fail in the same words, but a case about it says more.
+    groups.retain(|group| {
+        matches!(group.likeness, Likeness::Difference(_))
+            || distance(group.first()).0 == Closeness::Direct
+    });
     // A case that only shared the crashed node has a note, and its datagrams explain nothing.
     let is_bystander = |outcome: &Outcome| {
         outcome.has_crashed()
