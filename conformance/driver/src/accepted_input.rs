@@ -1,7 +1,7 @@
 //! Traces an invalid entry or field that a node sent back to the datagram from which the node
 //! accepted it.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::oracle::pattern::short;
 use crate::oracle::reasons::requirement_of;
@@ -52,7 +52,10 @@ fn acceptance(sent: &LoggedDatagram, received: &[LoggedDatagram]) -> Option<Viol
     let value = short(&value);
     let (expected, actual) = match key {
         Some(key) => (
-            format!("the received entry to be skipped with {reason}: {key:?}: {value}"),
+            format!(
+                "the received entry to be skipped with {reason}: {key}: {value}",
+                key = json!(key)
+            ),
             "the node stored it and passed it on",
         ),
         None => (

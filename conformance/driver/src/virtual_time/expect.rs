@@ -94,14 +94,14 @@ impl TimelineRunner<'_> {
                 claim,
                 wanted,
                 state["entries"].get(key),
-                &format!("the stored entry {key:?}"),
+                &format!("the stored entry {key}", key = json!(key)),
             ),
             Claim::Count(table, wanted) => self.check_count(table, wanted, state),
             Claim::Synchronized(wanted) => self.check_synchronized(wanted, state),
             Claim::Counter(reason, wanted) => self.check_counter(reason, wanted, state),
             Claim::Read(key, wanted) => {
                 let entry = self.ask("get", json!({"key": key}))?;
-                let subject = format!("the entry {key:?} that readers see");
+                let subject = format!("the entry {key} that readers see", key = json!(key));
                 note_missing_field(
                     self.holds(claim, wanted, entry.get("entry"), &subject),
                     &entry,

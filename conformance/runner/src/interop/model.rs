@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::cluster::{ProcessCluster, ScenarioError, StepResult};
 use super::failure::StepFailure;
@@ -216,7 +216,11 @@ fn confirm(node: &ProcessNode<'_>, pending: &mut StoreContents) -> Result<(), St
     let Some((key, sent)) = pending.first_key_value() else { return Ok(()) };
     let violation = Violation::new(
         "MGP1-STO-006",
-        format!("{key:?} = {}, which a verified member sent repeatedly", describe(sent)),
+        format!(
+            "{key} = {}, which a verified member sent repeatedly",
+            describe(sent),
+            key = json!(key)
+        ),
         store.get(key).map_or_else(|| "no entry".to_owned(), describe),
     );
     let failure = StepFailure::with_differences(differences(node, &store, pending.iter()));
@@ -241,9 +245,14 @@ fn differences<'a>(
         .take(SHOWN)
         .map(|(key, entry)| match store.get(*key) {
             Some(held) => {
-                format!("{id} has {key:?} = {}; expected {}", describe(held), describe(entry))
+                format!(
+                    "{id} has {key} = {}; expected {}",
+                    describe(held),
+                    describe(entry),
+                    key = json!(key)
+                )
             }
-            None => format!("{id} lacks {key:?} = {}", describe(entry)),
+            None => format!("{id} lacks {key} = {}", describe(entry), key = json!(key)),
         })
         .collect();
     if wrong.len() > SHOWN {

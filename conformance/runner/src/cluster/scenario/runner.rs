@@ -331,7 +331,8 @@ impl<'s> ScenarioPlayer<'s> {
             if !cluster.nodes()[node].is_up() {
                 let at = cluster.now().as_seconds();
                 self.notes.push(format!(
-                    "node {node} did not write {key:?}: it was not running at {at:.3} s"
+                    "node {node} did not write {key}: it was not running at {at:.3} s",
+                    key = json!(key)
                 ));
                 break;
             }
@@ -348,7 +349,7 @@ impl<'s> ScenarioPlayer<'s> {
                 None => cluster.command(node, "delete", json!({"key": key}))?,
             };
             if let Some(reason) = &refusal {
-                self.notes.push(format!("node {node} refused {key:?}: {reason}"));
+                self.notes.push(format!("node {node} refused {key}: {reason}", key = json!(key)));
             }
             batch.results.push((key, refusal));
         }

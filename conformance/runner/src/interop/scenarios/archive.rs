@@ -54,7 +54,7 @@ fn delete_long_ago(
         for (number, node) in cluster.running() {
             node.observer.send(&value);
             if !holds(cluster, number, key)? {
-                lacking.push(format!("{} lacks {key:?}", node.id));
+                lacking.push(format!("{} lacks {key}", node.id, key = json!(key)));
             }
         }
         StepFailure::unless_empty(lacking)
@@ -65,7 +65,11 @@ fn delete_long_ago(
         let mut keeping = Vec::new();
         for number in archivists {
             if holds(cluster, *number, key)? {
-                keeping.push(format!("{} still has {key:?}", cluster.nodes[*number].id));
+                keeping.push(format!(
+                    "{} still has {key}",
+                    cluster.nodes[*number].id,
+                    key = json!(key)
+                ));
             }
         }
         StepFailure::unless_empty(keeping)
