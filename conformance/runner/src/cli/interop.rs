@@ -18,7 +18,7 @@ use crate::implementation::DEFAULT_SEED;
 use crate::implementation::build::{checkout, choose_checkout};
 use crate::implementation::command::process_group::unless_interrupted;
 use crate::implementation::reference::Reference;
-use crate::implementation::{Implementation, built_in};
+use crate::implementation::{Implementation, absent, built_in};
 use crate::interop::{
     ID_PREFIX, InteropScenario, Lineup, Participant, SCENARIOS, combinations, initial_slowdown,
 };
@@ -174,9 +174,9 @@ impl Interop {
             ..Results::default()
         };
         let named = self.named(&selected);
+        let has_defaults = self.has_default_references(&selected);
         let mut participants = Vec::new();
         let mut has_chosen = false;
-        let mut lacks_default = false;
         for Selected { implementation, is_chosen } in selected {
             let name = implementation.name.clone();
             match Participant::prepare(implementation) {
@@ -184,14 +184,11 @@ impl Interop {
                     participants.push(participant);
                     has_chosen |= is_chosen;
                 }
-                Err(why) => {
-                    results.not_run.push(NotRun::failed(&name, Part::Everything, why));
-                    lacks_default |= !is_chosen;
-                }
+                Err(why) => results.not_run.push(NotRun::failed(&name, Part::Everything, why)),
             }
         }
-        if let Some(first) = results.not_run.first_mut().filter(|_| lacks_default) {
-            first.why += &format!("\n{}", self.how_to_choose(&participants));
+        if has_defaults {
+            self.note_missing_references(&participants, &mut results.not_run);
         }
 
         // If the clusters that the user asked for cannot form, other results would only distract.
@@ -213,15 +210,30 @@ impl Interop {
         results
     }
 
-    /// Says how to test without the reference nodes that cannot run.
-    fn how_to_choose(&self, participants: &[Participant]) -> String {
-        let references = participants.iter().filter(|node| node.implementation.reference.is_some());
-        let names = Vec::from_iter(references.map(Participant::name));
+    /// Returns whether this is a checkout, and the user has not chosen among its reference nodes.
+    fn has_default_references(&self, selected: &[Selected]) -> bool {
+        let is_chosen = |node: &Selected| node.is_chosen && node.implementation.reference.is_some();
+        let has_chosen = self.implementations.names_any() && selected.iter().any(is_chosen);
+        checkout().is_ok() && self.nodes.is_empty() && !has_chosen
+    }
+
+    /// Adds the reference nodes that the checkout lacks, and says how to test without all those
+    /// that cannot run.
+    fn note_missing_references(&self, participants: &[Participant], not_run: &mut Vec<NotRun>) {
+        for node in absent().into_iter().filter(|node| is_reference(&node.name)) {
+            not_run.push(NotRun::failed(&node.name, Part::Everything, node.why));
+        }
+
+        let names = participants.iter().map(Participant::name);
+        let names = Vec::from_iter(names.filter(|name| is_reference(name)));
         let option = match self.checkout {
             Some(_) => format!("the action's input `reference-nodes: {}`", names.join(",")),
             None => format!("`--impl {}`", names.join(" --impl ")),
         };
-        format!("To test against only the reference nodes that can run here, add {option}")
+        let last = not_run.iter_mut().rfind(|node| is_reference(&node.implementation));
+        if let Some(last) = last.filter(|_| !names.is_empty()) {
+            last.why += &format!("\nTo use only the reference nodes that run here, add {option}");
+        }
     }
 
     fn named(&self, selected: &[Selected]) -> Named {
@@ -313,6 +325,10 @@ impl Interop {
     }
 }
 
+fn is_reference(name: &str) -> bool {
+    Reference::ALL.iter().any(|reference| reference.name() == name)
+}
+
 /// Returns the reference nodes followed by the user's nodes, or exactly the named implementations
 /// if a reference node is among them.
 fn with_reference_nodes(nodes: &NodeOptions) -> Result<Vec<Selected>, String> {
@@ -331,9 +347,7 @@ fn with_reference_nodes(nodes: &NodeOptions) -> Result<Vec<Selected>, String> {
             return Err(format!("{name} has no `wire` command, so it cannot run as a process"));
         }
         // A command such as `java -jar node.jar` gets the same name as a reference node.
-        if implementation.reference.is_none()
-            && Reference::ALL.iter().any(|known| known.name() == name)
-        {
+        if implementation.reference.is_none() && is_reference(name) {
             implementation.name = format!("my-{name}");
         }
     }

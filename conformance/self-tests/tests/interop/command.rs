@@ -168,7 +168,9 @@ fn the_github_action_is_incomplete_without_java_and_python_unless_the_user_choos
     // This checkout has no sources, so neither its Java node nor its Python node can run.
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
-    std::fs::create_dir(directory.join("java-node")).unwrap();
+    for folder in ["implementations", "java-node"] {
+        std::fs::create_dir(directory.join(folder)).unwrap();
+    }
     std::fs::write(directory.join("java-node/pom.xml"), "").unwrap();
     std::os::unix::fs::symlink(suite_binary(), directory.join("mumbai-conformance")).unwrap();
 
@@ -187,7 +189,9 @@ fn the_github_action_is_incomplete_without_java_and_python_unless_the_user_choos
 
         let log = String::from_utf8_lossy(&output.stdout);
         assert_eq!(output.status.code(), Some(status), "{log}");
-        assert_eq!(log.contains("`reference-nodes: rust`"), status == 3, "{log}");
+        for text in ["java did not take", "python did not take", "`reference-nodes: rust`"] {
+            assert_eq!(log.contains(text), status == 3, "{log}");
+        }
     }
 }
 
