@@ -1,7 +1,7 @@
 """The commands of docs/test-your-node.md run as written, and print the verdicts that the page shows.
 
 The Rust node, which starts fastest, stands in for the reader's node. The Python node's adapter stands in for the
-reader's adapter, because the Rust adapter exists only inside the suite.
+reader's adapter, because the Rust adapter exists only inside the suite. The Python node also provides `decode`.
 
 The recipes of docs/implementation-file.md, to which the tutorial links, run as written too.
 """
@@ -49,8 +49,8 @@ def write_project(file, directory):
     adapter = shlex.join([sys.executable, "-c", ADAPTER.format(profiles=file.get("profiles"))])
     directory.mkdir()
     node = directory / "my-node"
-    rust = shlex.quote(built(NODE))
-    commands = f'adapter) exec {adapter};; decode) exec {rust} decode;; *) exec {rust} run "$@";;'
+    decoder = shlex.join([sys.executable, "-m", "mumbai_gossip", "decode"])
+    commands = f'adapter) exec {adapter};; decode) exec {decoder};; *) exec {shlex.quote(built(NODE))} run "$@";;'
     node.write_text(f"#!/bin/sh\ncase $1 in {commands} esac\n")
     (directory / "decoder.py").write_text(re.search(r"```python\n(.*?)```", PAGE, re.DOTALL)[1])
     node.chmod(0o755)
