@@ -15,17 +15,26 @@ pub fn outdated(ledger: &Ledger, entry: &Stored, tombstone: &Stored, actual: &En
 }
 
 /// Checks that the node has sent each tombstone that its replies so far have lacked. Such a
-/// tombstone can be in a message that looks like a broadcast.
+/// tombstone can be in a message that looks like a broadcast, but beside other entries only if the
+/// tombstone itself still waits for its broadcast.
 pub fn replies(ledger: &Ledger, node: &Node, to: &str, sent: &[Sent]) -> Checked {
     for tombstone in node.archive.required_replies() {
         let key = &*tombstone.key;
-        let is_sent = sent.iter().any(|sent| {
+        let reply = sent.iter().find(|sent| {
             sent.to == to
                 && sent.message.is_broadcast()
                 && sent.message.entries.get(key) == Some(tombstone)
         });
-        require!(ledger, "ARC-002/reply" => is_sent,
+        require!(ledger, "ARC-002/reply" => reply.is_some(),
             expected "a GOSSIP without a pingId to {to}, with {tombstone} for {key:?}", got "none");
+
+        let entries = reply.into_iter().flat_map(|reply| reply.message.entries.values());
+        let others = entries.filter(|entry| !node.archive.may_reply_with(entry));
+        let others = Vec::from_iter(others.map(|entry| &*entry.key));
+        let may_be_broadcast = node.gossip.may_broadcast(tombstone);
+        require!(ledger, "ARC-002/reply" => others.is_empty() || may_be_broadcast,
+            expected "no other entries in the reply with {tombstone} for {key:?}",
+            got "entries for {others:?}");
     }
     Ok(())
 }

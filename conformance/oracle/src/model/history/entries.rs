@@ -245,7 +245,9 @@ impl Entries {
     /// its reply.
     fn may_reply_with(&self, output: &Event<'_>, tombstone: &Stored) -> bool {
         let Some(key) = self.by_path.get(&tombstone.path) else { return false };
-        if !may_be_archived(output, tombstone) {
+        let may_be_evicted =
+            tombstone.deleted && self.tombstones.len() > output.config.max_tombstones;
+        if !may_be_archived(output, tombstone) && !may_be_evicted {
             return false;
         }
 

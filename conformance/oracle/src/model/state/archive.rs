@@ -10,7 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::me::Me;
 use super::registrations::Registrations;
 use super::store::Store;
-use crate::model::freedoms::{FORGET_ARCHIVED, LIMIT_ARCHIVE, LIMIT_REPLIES, OMIT_REGISTRATIONS};
+use crate::model::freedoms::{
+    ARCHIVE_EVICTED, FORGET_ARCHIVED, LIMIT_ARCHIVE, LIMIT_REPLIES, OMIT_REGISTRATIONS,
+};
 use crate::model::stored::{Entries, Stored};
 use crate::model::time::Time;
 
@@ -88,9 +90,10 @@ impl Archive {
         self.reply_times.push(me.now());
     }
 
-    /// Notes an entry that the node can have archived, if it is a tombstone that has expired.
-    pub fn allow(&mut self, me: &Me, entry: &Stored) {
-        if !entry.deleted || !me.is_expired(entry) {
+    /// Notes an entry that has expired or was evicted. The node can have archived it if it is a
+    /// tombstone.
+    pub fn allow(&mut self, entry: &Stored) {
+        if !entry.deleted {
             return;
         }
         let possible = self.possible.entry(entry.key.to_string()).or_default();
@@ -100,8 +103,8 @@ impl Archive {
     }
 
     /// Notes a tombstone that every node with the profile has archived.
-    pub fn require(&mut self, me: &Me, tombstone: &Stored) {
-        self.allow(me, tombstone);
+    pub fn require(&mut self, tombstone: &Stored) {
+        self.allow(tombstone);
         self.required.insert(tombstone.key.to_string(), tombstone.clone());
     }
 
@@ -123,13 +126,14 @@ impl Archive {
         }
 
         for entry in store.before().values().chain(store.entries().values()) {
-            if actual.get(&*entry.key) != Some(entry) {
-                self.allow(me, entry);
+            let is_gone = entry.deleted && actual.get(&*entry.key) != Some(entry);
+            if is_gone && ARCHIVE_EVICTED.allows(store.may_drop(me, entry, actual)) {
+                self.allow(entry);
             }
         }
         for entry in store.entries().values() {
             if self.must_archive(me, store, entry, actual) {
-                self.require(me, entry);
+                self.require(entry);
             }
         }
 

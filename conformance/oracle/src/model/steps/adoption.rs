@@ -104,7 +104,7 @@ fn missing_key(node: &mut Node, ledger: &Ledger, key: &str, actual: &Entries) ->
 
     for (_, entry) in &unseen {
         node.counters.allow("entry.capacity", 1);
-        node.archive.allow(&node.me, entry);
+        node.archive.allow(entry);
         node.gossip.allow_new_entry(&node.me, entry);
     }
 

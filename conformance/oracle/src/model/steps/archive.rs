@@ -2,7 +2,7 @@
 
 use crate::model::checks::archive;
 use crate::model::finding::Checked;
-use crate::model::freedoms::ARCHIVE_WITHOUT_PROFILE;
+use crate::model::freedoms::{ARCHIVE_EVICTED, ARCHIVE_WITHOUT_PROFILE};
 use crate::model::ledger::Ledger;
 use crate::model::observation::{Message, Sent};
 use crate::model::state::node::Node;
@@ -35,9 +35,9 @@ fn expired_entry(node: &mut Node, ledger: &Ledger, entry: &Stored, actual: &Entr
 
     if node.store.may_evict(&node.me, value, actual) {
         node.counters.allow("entry.capacity", 1);
-        node.archive.allow(&node.me, entry);
+        node.archive.allow(entry);
     } else {
-        node.archive.require(&node.me, entry);
+        node.archive.require(entry);
     }
     ARCHIVE_WITHOUT_PROFILE.allows(&mut node.store).drop_deleted(&entry.key);
     Ok(())
@@ -47,8 +47,12 @@ fn expired_entry(node: &mut Node, ledger: &Ledger, entry: &Stored, actual: &Entr
 fn valid_entry(node: &mut Node, ledger: &Ledger, entry: &Stored, actual: &Entries) -> Checked {
     let key = &*entry.key;
     let beats = |tombstone: &&Stored| tombstone.rank() > entry.rank();
-    let winners = node.archive.possible(&node.me, &node.store, key).filter(beats);
-    let winners = Vec::from_iter(winners.cloned());
+    let held = node.store.get(key);
+    // An earlier entry of the same message can have evicted the held tombstone.
+    let is_evicted = |held: &&Stored| held.deleted && node.store.may_evict(&node.me, held, actual);
+    let evicted = ARCHIVE_EVICTED.allows(held.filter(beats).filter(is_evicted));
+    let archived = node.archive.possible(&node.me, &node.store, key).filter(beats);
+    let winners = Vec::from_iter(archived.chain(evicted).cloned());
 
     if let Some(tombstone) = node.archive.required(&node.me, &node.store, key).filter(beats) {
         archive::outdated(ledger, entry, tombstone, actual)?;
@@ -58,7 +62,6 @@ fn valid_entry(node: &mut Node, ledger: &Ledger, entry: &Stored, actual: &Entrie
         return Ok(());
     }
 
-    let held = node.store.get(key);
     if held.is_some_and(|held| !node.store.may_drop(&node.me, held, actual)) {
         return Ok(());
     }

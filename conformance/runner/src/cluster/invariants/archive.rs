@@ -61,10 +61,9 @@ impl InvariantChecker<'_> {
         key: &str,
         written: &Entry,
     ) -> bool {
-        let now = cluster.now();
         self.history.writes_of(key).iter().any(|Accepted { entry, .. }| {
             let is_next = entry.timestamp + 1 == written.timestamp;
-            self.history.may_have_expired(key, entry, now)
+            self.may_be_dropped(cluster, key, entry)
                 && (is_next || self.has_unknown_tombstone(cluster, key, entry))
         })
     }
@@ -77,8 +76,15 @@ impl InvariantChecker<'_> {
         Accepted { entry, .. }: &Accepted,
         value: &Entry,
     ) -> bool {
-        self.history.may_have_expired(key, entry, cluster.now())
+        self.may_be_dropped(cluster, key, entry)
             && (covers(entry, value, key) || self.has_unknown_tombstone(cluster, key, entry))
+    }
+
+    /// Whether the tombstone that an entry leaves can have expired or been evicted.
+    fn may_be_dropped(&self, cluster: &Cluster<'_>, key: &str, entry: &Entry) -> bool {
+        let leaves_tombstone = entry.deleted || entry.registered;
+        self.history.may_have_expired(key, entry, cluster.now())
+            || (leaves_tombstone && self.history.eviction(key).is_some())
     }
 
     /// Whether the nodes choose the timestamp of the tombstone that an entry leaves. They do so when

@@ -129,7 +129,15 @@ impl Generator {
         let step = self.history.len() as u64;
         let second = step / 8 + self.random.random_range(0..3);
         let tie_breaker = if has_ties { 0 } else { step };
-        let timestamp = self.full_hour - HOUR + 1_000 * second + tie_breaker;
+        let mut timestamp = self.full_hour - HOUR + 1_000 * second + tie_breaker;
+
+        // A node may archive an evicted tombstone (chapter 21), so no entry may lose against one.
+        let deletions =
+            self.history.iter().filter(|(other, sent)| *other == key && sent["deleted"] == true);
+        let last_deletion = deletions.filter_map(|(_, sent)| sent["timestamp"].as_u64()).max();
+        while last_deletion >= Some(timestamp) {
+            timestamp += 1_000;
+        }
 
         let writer = self.pick(&WRITERS);
         let sent = match self.random.random_range(0..5) {
