@@ -1,4 +1,4 @@
-//! Chapter 21: clusters in which a member misses a deletion until its tombstone has expired.
+//! Clusters in which a member misses a deletion until its tombstone has expired.
 
 use serde_json::{Value, json};
 use simulation::time::Micros;
@@ -13,7 +13,7 @@ const RETENTION: u64 = 3;
 /// The node that misses the deletion.
 const ABSENT: usize = 2;
 
-pub(crate) fn cases() -> Vec<Case> {
+pub(super) fn cases() -> Vec<Case> {
     vec![returning_member(), saved_archive()]
 }
 
