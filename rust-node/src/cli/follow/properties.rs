@@ -64,10 +64,12 @@ const UNTRUSTED: [&str; 4] = [
 const REPLICA_TEMPLATES: [&str; 4] = [
     "{% for e in replicas %}{{ e.name }}={{ e.value.weight }} {% endfor %}",
     "{{ primary.name[:0] }}{% for e in replicas %}{{ e.name ~ '=' ~ e.value.weight }} {% endfor %}",
-    "{% for e in replicas %}{{ e.name ~ '=' ~ e.value.weight ~ primary.name[:0] }} {% endfor %}",
+    "{% set name = primary.name if primary else none %}\
+     {% for e in replicas %}{{ e.name ~ '=' ~ e.value.weight ~ name[:0] }} {% endfor %}",
     "{% for e in replicas %}\
-       {% set leader = entries | selectattr('name', 'eq', e.value.leader) | first %}\
-       {{- '%s=%s%s' | format(e.name, e.value.weight, leader.name | replace('n20p', '')) }} \
+       {% set leaders = entries | selectattr('name', 'eq', e.value.leader) %}\
+       {% set name = leaders | map(attribute='name') | first %}\
+       {{- '%s=%s%s' | format(e.name, e.value.weight, name[:0]) }} \
      {% endfor %}",
 ];
 
