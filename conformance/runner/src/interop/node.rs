@@ -15,7 +15,9 @@ use crate::implementation::node::silence::{Silence, SilentProcess};
 use crate::implementation::{NodeProcess, NodeSettings, Timing};
 use crate::oracle::is_name;
 use crate::run::wrong_exit_status;
-use crate::udp::{LOCALHOST, stays_silent};
+use crate::udp::{
+    LOCALHOST, {EXIT_TIME, unanswered_prober},
+};
 use crate::verdict::{Verdict, Violation};
 
 /// `deadRetention` in gossip rounds. It is short so that a partition can outlast it.
@@ -134,10 +136,9 @@ impl<'a> ProcessNode<'a> {
     /// Lets a process that is about to crash do so, and leaves it to a watch if it stays silent
     /// instead. `is_stopping` says whether the process has had a stop signal.
     pub(super) fn set_aside_if_silent(&mut self, is_stopping: bool) {
-        let is_silent = |process: &mut Box<dyn NodeProcess>| {
-            stays_silent(&self.settings, || process.is_running())
-        };
-        let Some(process) = self.process.take_if(is_silent) else { return };
+        let Some(process) = &mut self.process else { return };
+        let prober = unanswered_prober(&self.settings, EXIT_TIME, || process.is_running());
+        let Some(process) = self.process.take_if(|_| prober.is_some()) else { return };
         self.previous_logs.push(output(&*process));
         self.invalid_answers.extend(process.invalid_answer());
 
@@ -145,7 +146,7 @@ impl<'a> ProcessNode<'a> {
         let settings = NodeSettings { is_stopping, ..self.settings.clone() };
         let launcher = Arc::clone(&self.participant.launcher);
         let process = Arc::new(Mutex::new(process));
-        let silent = SilentProcess { process, settings, launcher, peers: Vec::new() };
+        let silent = SilentProcess { process, settings, launcher, peers: Vec::from_iter(prober) };
         self.silences.push(Silence::watch(silent));
     }
 

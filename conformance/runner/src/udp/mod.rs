@@ -30,7 +30,7 @@ pub use harness::UdpHarness;
 pub use harness::attempt::Attempt;
 pub(crate) use harness::attempt::Obstacle;
 pub(crate) use harness::{can_send_from, crashed_at_start, unsupported_start};
-pub(crate) use nodes::stays_silent;
+pub(crate) use nodes::{EXIT_TIME, unanswered_prober};
 pub use nodes::{Node, Nodes};
 pub use pacer::Pacer;
 pub use peer::{Behaviour, LOCALHOST, ReceivedDatagram, UdpPeer};

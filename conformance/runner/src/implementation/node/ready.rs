@@ -241,6 +241,13 @@ impl Received {
     }
 }
 
+/// Sends a PING from a socket without waiting. A PING that cannot be sent gets no answer either.
+pub(super) fn send_ping(socket: &UdpSocket, settings: &NodeSettings) {
+    if let Ok(own) = socket.local_addr() {
+        let _ = socket.send_to(&ping(own, settings), settings.address());
+    }
+}
+
 /// Reads what has arrived at a socket, and returns whether the node's answer to a probe is among it.
 pub(super) fn has_unread_answer(socket: &UdpSocket, settings: &NodeSettings) -> bool {
     if socket.set_nonblocking(true).is_err() {
@@ -275,15 +282,29 @@ pub(crate) fn still_answers(address: SocketAddr) -> bool {
 
 /// Returns whether the node with these settings answers a single PING.
 pub(crate) fn answers_now(settings: &NodeSettings) -> bool {
+    connect(settings.address()).is_ok_and(|socket| answers_at(&socket, settings))
+}
+
+/// Returns whether the node answers a new or an earlier PING from a socket of [`connect`].
+pub(crate) fn answers_at(socket: &UdpSocket, settings: &NodeSettings) -> bool {
     const TIMEOUT: Duration = Duration::from_millis(500);
-    ask(settings.address(), settings, TIMEOUT).is_ok()
+    ask_from(socket, settings, TIMEOUT).is_ok()
+}
+
+/// Opens a socket for PINGs to a node. A connected socket gets an error at once if the port is
+/// closed.
+pub(crate) fn connect(address: SocketAddr) -> io::Result<UdpSocket> {
+    let socket = bind((address.ip(), 0))?;
+    socket.connect(address)?;
+    Ok(socket)
 }
 
 /// Sends a PING and waits for any datagram.
 fn ask(address: SocketAddr, settings: &NodeSettings, within: Duration) -> io::Result<()> {
-    let socket = bind((address.ip(), 0))?;
-    // A connected socket gets an error at once if the port is closed.
-    socket.connect(address)?;
+    ask_from(&connect(address)?, settings, within)
+}
+
+fn ask_from(socket: &UdpSocket, settings: &NodeSettings, within: Duration) -> io::Result<()> {
     socket.set_read_timeout(Some(within))?;
     socket.send(&ping(socket.local_addr()?, settings))?;
     socket.recv(&mut [0; 2_048]).map(drop)

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use super::ready::{ReadinessProbe, has_unread_answer};
+use super::ready::{ReadinessProbe, has_unread_answer, send_ping};
 use super::{Launcher, NodeProcess, NodeSettings};
 use crate::implementation::processor_share;
 use crate::lock;
@@ -36,8 +36,8 @@ pub(crate) struct SilentProcess {
     pub(crate) process: SharedProcess,
     pub(crate) settings: NodeSettings,
     pub(crate) launcher: Arc<dyn Launcher>,
-    /// The addresses of its latest peers. A node with a backlog answers those first, even if the
-    /// peers have closed their sockets.
+    /// The addresses of its latest peers. A busy node may answer only those, either because of
+    /// its backlog, or because it drops the datagrams of strangers.
     pub(crate) peers: Vec<SocketAddr>,
 }
 
@@ -105,6 +105,8 @@ impl Silence {
 impl Watch {
     fn result(&self) -> Option<&Hang> {
         let result = self.result.get_or_init(|| {
+            // A test case that has ended early can leave its node paused.
+            lock(&self.subject.process).resume();
             let hang = self.subject.find_hang(|| self.is_dismissed.load(Ordering::Relaxed));
             lock(&self.subject.process).kill();
             hang
@@ -117,15 +119,17 @@ impl SilentProcess {
     fn find_hang(&self, is_over: impl Fn() -> bool) -> Option<Hang> {
         let limit = self.launcher.start_timeout()?.max(MIN_SILENCE);
         let mut probe = ReadinessProbe::new(self.settings.address()).ok()?;
-        // A test case that has ended early can leave its node paused.
-        lock(&self.process).resume();
 
         let mut former_peers = Vec::new();
         let mut stays_silent = |probes: u32| {
-            (0..probes).all(|_| {
+            (0..probes as usize).all(|round| {
                 // An address is free only once its peer has closed its socket.
                 former_peers
                     .extend(self.peers.iter().filter_map(|peer| UdpSocket::bind(peer).ok()));
+                if let Some(peer) = former_peers.iter().cycle().nth(round) {
+                    send_ping(peer, &self.settings);
+                }
+
                 !is_over()
                     && lock(&self.process).is_running()
                     && !probe.gets_reply(&self.settings, PROBE_TIME)

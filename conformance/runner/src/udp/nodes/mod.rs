@@ -19,7 +19,7 @@ use super::{LOCALHOST, Timeout, TrafficCheckers, checker};
 use crate::implementation::command::tail::LineCounter;
 use crate::implementation::node::key_file::KeyFile;
 use crate::implementation::node::process::free_port;
-use crate::implementation::node::ready::answers_now;
+use crate::implementation::node::ready::{answers_at, connect};
 use crate::implementation::node::silence::{SharedProcess, Silence, SilentProcess};
 use crate::implementation::node::start_limit::STARTS;
 use crate::implementation::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing, shortage};
@@ -31,7 +31,7 @@ use crate::retry_policy::RetryPolicy;
 const DEFAULT_NODES: [&str; 2] = ["default", "vectors"];
 
 /// How long a node that has fallen silent gets to answer or exit before the suite sets it aside.
-const EXIT_TIME: Duration = Duration::from_secs(2);
+pub(crate) const EXIT_TIME: Duration = Duration::from_secs(2);
 /// How many of a silent node's peers the suite listens for. Each takes a socket.
 const WATCHED_PEERS: usize = 16;
 
@@ -102,7 +102,8 @@ impl Node {
 
     /// Sets the node aside unless it answers a PING in time, so that no further case waits for it.
     pub(crate) fn set_aside_if_silent(&self, timeout: Duration) {
-        if !answers_or_exits(&self.settings, timeout, || self.is_usable()) {
+        if let Some(prober) = unanswered_prober(&self.settings, timeout, || self.is_usable()) {
+            self.note_peer(prober);
             self.silence.get_or_init(|| Silence::watch(self.as_silent_process()));
         }
     }
@@ -146,27 +147,23 @@ impl Node {
     }
 }
 
-/// Waits for the exit of a node that no longer answers, because it may be crashing or leaving.
-/// Returns whether the node is still running and silent afterward.
-pub(crate) fn stays_silent(settings: &NodeSettings, is_running: impl FnMut() -> bool) -> bool {
-    !answers_or_exits(settings, EXIT_TIME, is_running)
-}
-
-/// Waits until a node answers a PING or exits. Returns false after the timeout.
-fn answers_or_exits(
+/// Sends PINGs until a node answers or exits, because a silent node may be crashing or leaving. If
+/// the node stays silent until the timeout, returns the address from which the PINGs came.
+pub(crate) fn unanswered_prober(
     settings: &NodeSettings,
     timeout: Duration,
     mut is_running: impl FnMut() -> bool,
-) -> bool {
+) -> Option<SocketAddr> {
+    let socket = connect(settings.address()).ok()?;
     let timeout = Timeout::after(timeout);
-    while is_running() && !answers_now(settings) {
+    while is_running() && !answers_at(&socket, settings) {
         if timeout.is_over() {
-            return false;
+            return socket.local_addr().ok();
         }
         // A closed port makes the PING fail at once.
         Timeout::after(Duration::from_millis(10)).wait();
     }
-    true
+    None
 }
 
 /// A node that cases share, once one of them has started it.
