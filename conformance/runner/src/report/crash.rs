@@ -1,25 +1,25 @@
 //! One bug can crash the node in dozens of test cases. A terminal shows them as one failure.
 
-use crate::run::{Outcome, OutcomeStatus};
+use crate::run::{CrashCause, Outcome, OutcomeStatus};
 
 /// The implementation and the way it exited, which the outcomes of one crash have in common. The
 /// logs cannot tell crashes apart, because they differ in times and addresses.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, PartialEq, Eq)]
 pub(super) struct CrashKind {
     implementation: String,
-    summary: String,
+    cause: CrashCause,
 }
 
 impl CrashKind {
     /// Returns `None` unless a crash is all that fails the test case.
     pub(super) fn of(outcome: &Outcome) -> Option<Self> {
-        let is_crash = outcome.has_crashed()
-            && outcome.status() == OutcomeStatus::Fail
+        let crash = outcome.crash.as_ref()?;
+        let is_crash = outcome.status() == OutcomeStatus::Fail
             && outcome.cluster.is_none()
             && outcome.further_findings().next().is_none();
         is_crash.then(|| Self {
             implementation: outcome.implementation.clone(),
-            summary: outcome.summary(),
+            cause: crash.cause.clone(),
         })
     }
 }

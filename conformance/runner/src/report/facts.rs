@@ -368,7 +368,7 @@ fn of_cluster(cluster: &ClusterEvidence, verdict: &Verdict, depth: Depth) -> Vec
 /// Returns the end of each node's output. After a crash, the last lines usually name the cause.
 /// Otherwise many lines come from other test cases that share the node.
 fn logs(outcome: &Outcome, depth: Depth, screen: Screen) -> Vec<Fact> {
-    if let Some(Crash { message: Some(message) }) = &outcome.crash
+    if let Some(Crash { message: Some(message), .. }) = &outcome.crash
         && depth != Depth::Full
     {
         return vec![("node log", message.clone())];

@@ -1,6 +1,6 @@
 //! The progress of a run on standard error: groups of cases, and cases that did not pass.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use super::crash::CrashKind;
@@ -21,7 +21,7 @@ pub struct Ticker {
     /// The description of each implementation's first failure.
     announced: Mutex<BTreeMap<String, String>>,
     /// The crashes that have been named.
-    crashes: Mutex<BTreeSet<CrashKind>>,
+    crashes: Mutex<Vec<CrashKind>>,
 }
 
 impl Default for Ticker {
@@ -54,10 +54,11 @@ impl Ticker {
     /// Returns the lines to print about an outcome.
     fn announce(&self, outcome: &Outcome) -> String {
         if let Some(crash) = CrashKind::of(outcome) {
-            let is_new = lock(&self.crashes).insert(crash);
-            if !is_new {
+            let mut named = lock(&self.crashes);
+            if named.contains(&crash) {
                 return String::new();
             }
+            named.push(crash);
         }
         if !outcome.is_problem() {
             return String::new();

@@ -32,7 +32,7 @@ pub use invocation::{Invocation, Task};
 pub use outcome::attempt::{AttemptResult, Leniency, RecordedAttempt, Retry, VoidReason};
 pub use outcome::part::Part;
 pub use outcome::status::OutcomeStatus;
-pub use outcome::{Crash, DependsOn, Omission, Outcome, Script, details};
+pub use outcome::{Crash, CrashCause, DependsOn, Omission, Outcome, Script, details};
 pub(crate) use outcome::{INTEROP_ID_PREFIX, cluster_evidence};
 pub use progress::Progress;
 pub use results::counts::StatusCounts;

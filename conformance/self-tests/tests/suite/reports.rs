@@ -566,7 +566,8 @@ fn a_crash_in_many_cases_is_one_message_on_the_last_screen() {
     let crash = |number| {
         let verdict = Verdict::fail("MGP1-ERR-004", "a running node", "status 255");
         let failure = outcome(&format!("MGP1-LIV-008/{number}"), Needs::Wire, verdict);
-        Outcome { crash: Some(Crash { message: Some("no such method".to_owned()) }), ..failure }
+        let crash = Crash { message: Some("no such method".to_owned()), ..Crash::default() };
+        Outcome { crash: Some(crash), ..failure }
     };
 
     let mut results = results();

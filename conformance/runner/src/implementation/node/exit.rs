@@ -156,6 +156,14 @@ impl Ending {
     }
 }
 
+/// What the exits of two processes have in common if they count as the same crash.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ExitSignature {
+    /// `None` if the process is not the suite's own.
+    status: Option<ExitStatus>,
+    stage: Stage,
+}
+
 /// The exit of one process.
 #[derive(Debug)]
 pub struct Exit {
@@ -170,6 +178,7 @@ pub struct Exit {
     /// The few lines in which the node most likely says why it has exited.
     pub(crate) message: Option<String>,
     pub(super) stage: Mutex<Stage>,
+    pub(super) status: Option<ExitStatus>,
     pub(super) ending: Ending,
     /// This is measured once, so that no later shortage can excuse a crash.
     pub(super) shortage: Option<Shortage>,
@@ -177,7 +186,7 @@ pub struct Exit {
 
 impl Exit {
     /// Describes a node without a process of the suite, which has stopped answering.
-    pub(super) fn presumed(address: SocketAddr, node_id: String, description: String) -> Self {
+    pub(crate) fn presumed(address: SocketAddr, node_id: String, description: String) -> Self {
         Self {
             address,
             node_id,
@@ -185,6 +194,7 @@ impl Exit {
             log: None,
             message: None,
             stage: Mutex::new(Stage::Running),
+            status: None,
             ending: Ending::Error,
             shortage: None,
         }
@@ -192,6 +202,10 @@ impl Exit {
 
     pub(crate) fn kind(&self) -> ExitKind {
         classify(self.stage(), self.ending, self.shortage)
+    }
+
+    pub(crate) fn signature(&self) -> ExitSignature {
+        ExitSignature { status: self.status, stage: self.stage() }
     }
 
     pub(crate) fn is_crash(&self) -> bool {

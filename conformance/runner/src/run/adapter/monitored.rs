@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::implementation::adapter::TimeLimit;
 use crate::implementation::{Adapter, AdapterError, CaseLimit};
 use crate::run::outcome::status::OutcomeStatus;
-use crate::run::outcome::{Crash, Omission, Outcome};
+use crate::run::outcome::{Crash, CrashCause, Omission, Outcome};
 use crate::spec::settings::permitted_refusal;
 use crate::verdict::Verdict;
 
@@ -56,10 +56,10 @@ impl<'a> Monitored<'a> {
         let lacked_encode = std::mem::take(&mut self.lacked_encode);
         let internal_error = self.internal_error.take();
         let permitted_refusal = self.permitted_refusal.take();
-        let has_crashed = internal_error.is_some();
+        let crash = internal_error.clone().map(CrashCause::InternalError).map(Crash::of);
 
         let is_refusal =
-            matches!(verdict, Verdict::Error(_)) && !has_crashed && self.failure.is_none();
+            matches!(verdict, Verdict::Error(_)) && crash.is_none() && self.failure.is_none();
         if is_refusal && let Some(reason) = permitted_refusal {
             return Outcome::omitted(Omission::RefusedSetting, reason);
         }
@@ -78,7 +78,7 @@ impl<'a> Monitored<'a> {
                 _ => verdict,
             },
         };
-        Outcome { crash: has_crashed.then(Crash::default), ..verdict.into() }
+        Outcome { crash, ..verdict.into() }
     }
 
     /// Turns an outcome that would not fail the run into an error, if the adapter has hung or exited.

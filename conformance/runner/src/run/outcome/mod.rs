@@ -2,6 +2,7 @@
 
 pub(super) mod attempt;
 pub(crate) mod cluster_evidence;
+mod crash;
 pub mod details;
 mod findings;
 pub(super) mod part;
@@ -11,6 +12,7 @@ use std::time::Duration;
 
 use self::attempt::{RecordedAttempt, Retry};
 use self::cluster_evidence::ClusterEvidence;
+pub use self::crash::{Crash, CrashCause};
 use self::status::OutcomeStatus;
 use super::invocation::{Invocation, Task};
 use crate::cases::{Level, Needs};
@@ -29,7 +31,7 @@ pub(crate) const INTEROP_ID_PREFIX: &str = "interop/";
 pub(super) const CHECKED_REPLAYS: usize = 3;
 
 /// The number of characters that an outcome keeps of each message, which can quote an adapter.
-pub(super) const MAX_TEXT: usize = 4_000;
+const MAX_TEXT: usize = 4_000;
 /// The number of bytes that an outcome keeps of each datagram, twice as many as UDP can carry.
 const MAX_DATAGRAM: usize = 1 << 17;
 
@@ -100,13 +102,6 @@ pub struct Outcome {
 pub struct Script {
     pub trace: Trace,
     pub datagrams: Vec<LoggedDatagram>,
-}
-
-/// What is known about a node's crash or hang.
-#[derive(Debug, Clone, Default)]
-pub struct Crash {
-    /// The few lines in which a node that has exited most likely says why.
-    pub message: Option<String>,
 }
 
 /// Why a test case was skipped although the node and the system support it.

@@ -44,7 +44,7 @@ pub(in crate::run) fn judge(attempt: &Attempt) -> Outcome {
         (None, _) => verdict_of(attempt.result.clone()),
     };
     let outcome = Outcome {
-        crash: attempt.ended.is_some().then(Crash::default),
+        crash: attempt.ended.as_deref().map(Crash::of_exit),
         further_proofs: further_proofs(attempt, &verdict),
         ..verdict.into()
     };
@@ -84,7 +84,7 @@ fn most_telling_violation(attempt: &Attempt) -> Option<Violation> {
     }
     // Any other failure may be a consequence of the crash.
     if let Some(exit) = &attempt.ended {
-        return Some(crash(exit.clone()));
+        return Some(crash(exit.to_string()));
     }
 
     let external = match attempt.violation.clone() {
@@ -265,7 +265,10 @@ impl AttemptResult {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
+    use crate::implementation::node::Exit;
 
     #[test]
     fn a_stall_discards_a_failure_only_if_it_is_long_enough_and_nothing_is_proven() {
@@ -317,9 +320,10 @@ mod tests {
     }
 
     fn named(result: Result<(), CaseError>, violation: Option<&str>, has_ended: bool) -> String {
+        let exit = Exit::presumed(([127, 0, 0, 1], 1).into(), String::new(), String::new());
         let verdict = attempt_verdict(Attempt {
             violation: violation.map(|requirement| Violation::new(requirement, "x", "y")),
-            ended: has_ended.then(String::new),
+            ended: has_ended.then_some(Arc::new(exit)),
             ..Attempt::of(result)
         });
         match verdict {

@@ -9,10 +9,9 @@ use crate::implementation::Implementation;
 use crate::implementation::node::Exit;
 use crate::run::case::complete;
 use crate::run::outcome::status::OutcomeStatus;
-use crate::run::outcome::{Crash, DependsOn, MAX_TEXT, Outcome};
+use crate::run::outcome::{Crash, CrashCause, DependsOn, Outcome};
 use crate::run::triage::attempt::{crash, wrong_exit_status};
 use crate::spec::requirements;
-use crate::text::shorten;
 use crate::verdict::Verdict;
 
 /// Fails a case for a crash, unless an outcome shows that crash already. `users` has the ids of the
@@ -40,7 +39,7 @@ pub(super) fn report_crash(
         datagrams: witness.datagrams.clone(),
         took: outcome.took,
         log: exit.log.clone(),
-        crash: Some(Crash { message: exit.message.clone() }),
+        crash: Some(Crash::of_exit(exit)),
         attribution: Some(
             "no case reproduced the crash of this shared node, so another case may be the cause",
         ),
@@ -82,15 +81,9 @@ pub(super) fn report_failed_shutdown(
 
 /// Returns whether an outcome reports this crash already.
 fn shows(outcome: &Outcome, exit: &Exit, users: &[String]) -> bool {
-    let Verdict::Fail(violation) = &outcome.verdict else { return false };
-    if !outcome.has_crashed() {
-        return false;
-    }
-
+    let (Verdict::Fail(_), Some(crash)) = (&outcome.verdict, &outcome.crash) else { return false };
     let is_user = users.is_empty() || users.contains(&outcome.case);
-    // A logged key takes the place of the exit in the verdict.
-    let is_same = violation.actual == shorten(&exit.description, MAX_TEXT)
-        || violation.requirement != "MGP1-ERR-004";
+    let is_same = crash.cause == CrashCause::Exit(exit.signature());
 
     if outcome.status() == OutcomeStatus::Known {
         // A known crash must not stand for a crash of another kind, or in another case.
@@ -141,5 +134,23 @@ pub(super) fn charge(outcome: &mut Outcome, crashed: Outcome) {
     outcome.excused = std::mem::take(&mut earlier.excused);
     if earlier.is_problem() {
         outcome.excused.push(earlier);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_known_failure_stands_only_for_a_crash_with_its_own_cause() {
+        let exit = Exit::presumed(([127, 0, 0, 1], 1).into(), String::new(), "gone".to_owned());
+        let known = |crash| Outcome {
+            crash: Some(crash),
+            known_failure: Some(String::new()),
+            ..Verdict::fail("MGP1-ERR-004", "a node that keeps running", "gone").into()
+        };
+
+        assert!(shows(&known(Crash::of_exit(&exit)), &exit, &[]));
+        assert!(!shows(&known(Crash::of(CrashCause::Hang)), &exit, &[]));
     }
 }

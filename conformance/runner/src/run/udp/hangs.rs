@@ -8,7 +8,7 @@ use crate::implementation::Implementation;
 use crate::implementation::node::silence::Hang;
 use crate::lock;
 use crate::run::case::complete;
-use crate::run::outcome::{Crash, Outcome};
+use crate::run::outcome::{Crash, CrashCause, Outcome};
 use crate::run::progress::Progress;
 use crate::spec::requirements;
 use crate::trace::Trace;
@@ -154,7 +154,7 @@ pub(super) fn outcome_of_hang(
             // The hang has the log of its own process.
             violation.trace = Trace { log: Vec::new(), ..symptom.trace.clone() };
         }
-        hung.crash = Some(Crash::default());
+        hung.crash = Some(Crash::of(CrashCause::Hang));
     }
     Some(complete(implementation, case, hung))
 }

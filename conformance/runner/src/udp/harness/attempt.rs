@@ -26,7 +26,7 @@ pub struct Attempt {
     /// The violation in the traffic that this case should report.
     pub violation: Option<Violation>,
     /// How a node crashed. Another case that shares the node can be the cause.
-    pub ended: Option<String>,
+    pub ended: Option<Arc<Exit>>,
     /// Whether a node wrote one of its keys (MGP1-SEA-016).
     pub has_written_key: bool,
     /// Whether threads of the suite woke late.
@@ -148,14 +148,17 @@ impl UdpHarness<'_> {
         }
         attempt.obstacle = self.find_obstacle(&used);
         // The node of `--target` has no exit that the suite could see, and only stops answering.
-        let disappearance = used.iter().find_map(|node| node.process().unexpected_exit());
+        let disappearance = used.iter().find_map(|node| {
+            let how = node.process().unexpected_exit()?;
+            Some(Arc::new(Exit::presumed(node.address, node.settings().id.clone(), how)))
+        });
 
         for node in &own {
             node.shut_down();
         }
 
         let crash = self.exits().into_iter().find(|exit| exit.is_crash());
-        attempt.ended = crash.map(|exit| exit.to_string()).or(disappearance);
+        attempt.ended = crash.or(disappearance);
         let has_own_crash = own.iter().any(|node| node.process().has_crashed())
             || lock(&self.failed_starts).iter().any(|exit| exit.is_crash());
         attempt.is_crash_shared = attempt.ended.is_some() && !has_own_crash;

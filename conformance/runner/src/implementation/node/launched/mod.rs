@@ -129,6 +129,7 @@ impl LaunchedProcess {
             log,
             message,
             stage: Mutex::new(self.stage),
+            status: Some(status),
             ending,
             shortage,
         });
