@@ -373,7 +373,7 @@ fn tags(implementation: &Implementation, case: &Case) -> Vec<&'static str> {
     } else if uses_java && cfg!(feature = "jni") {
         tags.push("jni");
     }
-    if case.is_golden_vector {
+    if case.kind.is_golden_vector() {
         tags.push("golden fixtures");
     }
     tags.push(case.needs.name());

@@ -16,12 +16,11 @@ use serde::Serialize;
 
 pub use self::copies::{Copy, optional_placeholders};
 pub use self::faults::{Base, DIRECTORY, Fault, Replacement, read};
-use crate::cases::{Case, Needs};
+use crate::cases::{Case, CaseKind, Needs};
 use crate::implementation::Implementation;
 use crate::report::in_order;
 use crate::run::details::Details;
 use crate::run::{self, Conformance, Outcome, OutcomeStatus, Progress, Results};
-use crate::sequences::CASE_PREFIX;
 use crate::spec::requirements;
 
 /// How many cases may fail through an adapter. These are enough to show a common cause.
@@ -112,7 +111,7 @@ impl Way {
                 until(MAX_FAILURES, |case| is_written(case, Needs::Core)),
             ],
             Self::Clusters => [
-                until(1, |case| case.id.starts_with(CASE_PREFIX)),
+                until(1, |case| case.kind == CaseKind::Sequences),
                 until(1, |case| is_written(case, Needs::Cluster)),
             ],
         }

@@ -7,12 +7,11 @@ use std::process::Command;
 use serde::{Deserialize, Serialize};
 
 use super::{Base, Copy, Fault};
-use crate::cases::{Case, Needs};
+use crate::cases::{Case, CaseKind, Needs};
 use crate::implementation::Implementation;
 use crate::implementation::command::spawn;
 use crate::implementation::reference::python_executable;
 use crate::run::{self, Outcome, OutcomeStatus, Progress, Results};
-use crate::sequences::CASE_PREFIX;
 
 /// The script that enumerates and samples the mutants, relative to the repository.
 const SCRIPT: &str = "conformance/audit/mutants.py";
@@ -152,7 +151,7 @@ pub fn measure(
     node.options.limits.jobs = UDP_JOBS;
 
     let (model, written): (Vec<&Case>, Vec<&Case>) =
-        cases.iter().partition(|case| case.id.starts_with(CASE_PREFIX));
+        cases.iter().partition(|case| case.kind == CaseKind::Sequences);
     let (udp, mut adapter): (Vec<&Case>, Vec<&Case>) = written
         .into_iter()
         .filter(|case| case.timeline().is_none())

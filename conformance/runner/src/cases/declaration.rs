@@ -2,7 +2,7 @@
 
 use std::panic::Location;
 
-use super::{Case, Description, Level, Needs, Procedure};
+use super::{Case, CaseKind, Description, Level, Needs, Procedure};
 use crate::checks::has_checked;
 use crate::implementation::Adapter;
 use crate::trace::Trace;
@@ -31,7 +31,7 @@ pub fn declare(id: &str, detects: &str) -> Declaration {
         watches_slow_timers: false,
         is_optional: false,
         is_conditional: false,
-        is_golden_vector: false,
+        kind: CaseKind::Procedure,
     }
 }
 
@@ -53,7 +53,7 @@ pub struct Declaration {
     watches_slow_timers: bool,
     is_optional: bool,
     is_conditional: bool,
-    is_golden_vector: bool,
+    kind: CaseKind,
 }
 
 impl Declaration {
@@ -87,7 +87,12 @@ impl Declaration {
     /// Sets the requirements of a golden vector. A vector lists every requirement that it
     /// exercises, but its expectations are only about those in `to_check`.
     pub(super) fn of_vector(self, requirements: Vec<String>, to_check: Vec<String>) -> Self {
-        Self { requirements, to_check, is_golden_vector: true, ..self }
+        Self { requirements, to_check, kind: CaseKind::Vector, ..self }
+    }
+
+    /// Sets [`Case::kind`], which is [`CaseKind::Procedure`] by default.
+    pub(crate) fn of_kind(self, kind: CaseKind) -> Self {
+        Self { kind, ..self }
     }
 
     /// Adds to [`Case::profiles`].
@@ -169,7 +174,7 @@ impl Declaration {
             watches_slow_timers: self.watches_slow_timers,
             is_optional: self.is_optional,
             is_conditional: self.is_conditional,
-            is_golden_vector: self.is_golden_vector,
+            kind: self.kind,
             procedure,
         }
     }

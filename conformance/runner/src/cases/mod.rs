@@ -87,10 +87,40 @@ pub struct Case {
     /// Whether it tests a feature that a node need not have. Skipping it does not lower a verdict,
     /// but failing it does.
     pub is_conditional: bool,
-    /// Whether the case plays one golden vector of `fixtures/`.
-    pub is_golden_vector: bool,
+    /// Where its inputs come from.
+    pub kind: CaseKind,
     /// The procedure.
     pub procedure: Procedure,
+}
+
+/// Where the inputs of a case come from. Its id shows that too, but only to people.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CaseKind {
+    /// A procedure that is written in Rust.
+    Procedure,
+    /// One golden vector of `fixtures/`, played through an adapter.
+    Vector,
+    /// One golden vector, sent over UDP. Other cases send the same vectors, so such a case joins the
+    /// suite only by its full id.
+    VectorOverUdp,
+    /// A timeline of `fixtures/`, played over UDP.
+    TimelineOverUdp,
+    /// A fixed batch of generated sequences.
+    Sequences,
+    /// The generated sequence with this number, which only the audit plays.
+    FreshSequence(u64),
+}
+
+impl CaseKind {
+    /// Returns whether the case plays one golden vector of `fixtures/`.
+    pub fn is_golden_vector(self) -> bool {
+        matches!(self, Self::Vector | Self::VectorOverUdp | Self::TimelineOverUdp)
+    }
+
+    /// Returns whether the case repeats over UDP what another case plays through an adapter.
+    pub(crate) fn repeats_over_udp(self) -> bool {
+        matches!(self, Self::VectorOverUdp | Self::TimelineOverUdp)
+    }
 }
 
 /// What a case does and expects, as `explain` prints it before any run.

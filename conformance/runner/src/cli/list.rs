@@ -75,7 +75,7 @@ impl ListOptions {
 fn list_cases(list: &ListOptions) -> Result<(), String> {
     let mut options = list.cases.clone();
     let mut suite = options.suite()?;
-    suite.retain(|case| options.selects(&case.id) && list.shows_case(case));
+    suite.retain(|case| options.selects(&case.id, case.kind) && list.shows_case(case));
     if let Some(file) = &list.json {
         return write_json(file, &json!({"cases": Vec::from_iter(suite.iter().map(case_value))}));
     }

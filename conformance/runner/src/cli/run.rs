@@ -1,7 +1,7 @@
 //! `run`: selects test cases and implementations, runs them, and reports the verdicts.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use super::about_this_run;
 use super::last_failures::{self, Extent, Failure, LastFailures, Patterns, Repeats};
@@ -10,7 +10,7 @@ use super::partial_results::{PartialResults, interrupted_at_start, print_interru
 use super::reruns::{self, Rerun};
 use super::test_options::TestOptions;
 use crate::cases::glob::matches;
-use crate::cases::{self, Case, Level, Needs, OVER_UDP};
+use crate::cases::{self, Case, CaseKind, Level, Needs, OVER_UDP};
 use crate::exit_status::Conclusion;
 use crate::implementation::DEFAULT_SEED;
 use crate::implementation::command::process_group::unless_interrupted;
@@ -114,8 +114,7 @@ impl CaseOptions {
     /// Returns all test cases, after making sure that every pattern matches at least one.
     pub(super) fn suite(&mut self) -> Result<Vec<Case>, String> {
         let mut suite = cases::all(self.seed());
-        // Other cases send the same vectors, so a single vector joins the suite only by its full
-        // id.
+        // Building the cases of single vectors takes time, so it needs a pattern that may name one.
         let named = self.cases.iter().chain(&self.recorded);
         let named = Vec::from_iter(named.filter(|id| id.ends_with(OVER_UDP)));
         if !named.is_empty() {
@@ -145,18 +144,16 @@ impl CaseOptions {
         }
     }
 
-    pub(super) fn selects(&self, id: &str) -> bool {
+    pub(super) fn selects(&self, id: &str, kind: CaseKind) -> bool {
         let is_named = self.cases.iter().any(|pattern| matches(pattern, id));
         (self.cases.is_empty() || is_named)
             && (self.failures.is_empty() || self.failures.contains(id))
-            && !self.skips(id)
+            && !self.skips(id, kind)
     }
 
-    fn skips(&self, id: &str) -> bool {
+    fn skips(&self, id: &str, kind: CaseKind) -> bool {
         // `--skip '*/over-udp'` is meant for the timelines, and not for a vector that was named.
-        static VECTORS: LazyLock<BTreeSet<String>> =
-            LazyLock::new(|| cases::single_vectors().into_iter().map(|vector| vector.id).collect());
-        self.skipped.iter().any(|pattern| matches(pattern, id)) && !VECTORS.contains(id)
+        kind != CaseKind::VectorOverUdp && self.skipped.iter().any(|pattern| matches(pattern, id))
     }
 }
 
@@ -389,15 +386,15 @@ impl Selection {
         let mut results = unless_interrupted(report_finished, || {
             run::run(implementations, &plan, jobs, &*partial)
         });
-        results
-            .outcomes
-            .retain(|outcome| self.cases.selects(&outcome.case) || has_seen_violation(outcome));
+        results.outcomes.retain(|outcome| {
+            self.cases.selects(&outcome.case, outcome.kind) || has_seen_violation(outcome)
+        });
         results.announced = partial.announced();
         results
     }
 
     fn selects(&self, case: &Case) -> bool {
-        self.cases.selects(&case.id) && (!self.sealed || case.needs == Needs::Wire)
+        self.cases.selects(&case.id, case.kind) && (!self.sealed || case.needs == Needs::Wire)
     }
 
     /// Returns the test cases to run. The basic UDP cases come first even if they are not selected,
@@ -407,7 +404,7 @@ impl Selection {
         let selected = || suite.iter().filter(|case| self.selects(case));
         let has_node = implementations.iter().any(|node| node.offers(Needs::Wire));
         let has_udp = selected().any(|case| case.needs == Needs::Wire);
-        let is_needed = |case: &Case| has_node && has_udp && !self.cases.skips(&case.id);
+        let is_needed = |case: &Case| has_node && has_udp && !self.cases.skips(&case.id, case.kind);
         let basic =
             suite.iter().filter(is_basic).filter(|case| self.selects(case) || is_needed(case));
         if basic.clone().any(|case| !self.selects(case)) {

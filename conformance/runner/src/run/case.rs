@@ -73,6 +73,7 @@ pub(super) fn complete(implementation: &Implementation, case: &Case, mut bare: O
         implementation: implementation.name.clone(),
         invocation: Invocation::of(implementation, Task::WholeRun),
         case: case.id.clone(),
+        kind: case.kind,
         vector_detects: vector_detects(case),
         needs: case.needs,
         level: case.level,
@@ -97,7 +98,7 @@ fn first_paragraph(description: &Description) -> Option<String> {
 /// Returns the bug that a vector detects. A broader case can fail for too many other reasons.
 fn vector_detects(case: &Case) -> Option<String> {
     let is_telling = match &case.procedure {
-        Procedure::Adapter(_) => case.is_golden_vector,
+        Procedure::Adapter(_) => case.kind.is_golden_vector(),
         Procedure::Timeline(vector) => vector.data.is_wholly_visible(),
         // A case that sends vectors over UDP already names the bug in its violation.
         Procedure::Wire(_) => false,

@@ -39,9 +39,6 @@ use crate::oracle::model::{BEHAVIOR_PROFILES, Finding, VETTED};
 use crate::spec::requirements::RequirementId;
 use crate::verdict::CaseError;
 
-/// The beginning of the id of each test case that plays generated sequences.
-pub(crate) const CASE_PREFIX: &str = "MGP1-ERR-004/sequences-";
-
 /// The id of the requirement behind the name of a check, such as `LIV-009/late`.
 pub(crate) fn requirement_of(check: &str) -> String {
     format!("MGP1-{}", check.split('/').next().unwrap_or_default())

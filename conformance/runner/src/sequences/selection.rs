@@ -1,7 +1,10 @@
 //! Selects the sequences that every `run` plays, and those that a search plays.
 
+use super::Sequence;
 use super::generator::{archive, boundaries, generate, large};
-use super::{CASE_PREFIX, Sequence};
+
+/// The beginning of the id of each test case that plays a batch.
+const CASE_PREFIX: &str = "MGP1-ERR-004/sequences-";
 
 const SMALL_BATCHES: u64 = 4;
 const LARGE_BATCHES: u64 = 4;

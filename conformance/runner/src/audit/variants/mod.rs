@@ -17,7 +17,7 @@ use super::faults::{locate, read_directory};
 use super::{Base, Copy, Replacement, allow_for_load};
 use crate::cases::glob::matches;
 use crate::cases::seed::Seed;
-use crate::cases::{Case, Needs, declare};
+use crate::cases::{Case, CaseKind, Needs, declare};
 use crate::checks::expect;
 use crate::implementation::Adapter;
 use crate::sequences::{Detail, Sequence, Subject, Tally, fresh_sequence};
@@ -26,9 +26,6 @@ use crate::verdict::CaseError;
 
 /// The directory of the variants, relative to the repository.
 pub(crate) const DIRECTORY: &str = "conformance/audit/variants";
-
-/// The beginning of the id of a test case that plays one generated sequence.
-const SEQUENCE_PREFIX: &str = "MGP1-ERR-004/sequence-";
 
 /// A `[[variant]]` as it stands in its file. `conformance/audit/README.md` describes the fields.
 #[derive(Deserialize)]
@@ -268,7 +265,8 @@ fn node_with(repository: &Path, group: &[&Variant]) -> Result<Copy, String> {
 pub(crate) fn sequence_cases(seed: u64, count: u64) -> impl Iterator<Item = Case> {
     (0..count).map(move |number| {
         let seed = Seed(seed).number(&format!("sequence {number}"));
-        declare(&format!("{SEQUENCE_PREFIX}{number}"), "departs from the model")
+        declare(&format!("MGP1-ERR-004/sequence-{number}"), "departs from the model")
+            .of_kind(CaseKind::FreshSequence(number))
             .may_skip_or_warn()
             .through_adapter(Needs::Core, move |adapter| {
                 play(adapter, &fresh_sequence(number, seed))
@@ -277,7 +275,8 @@ pub(crate) fn sequence_cases(seed: u64, count: u64) -> impl Iterator<Item = Case
 }
 
 fn sequence_number(case: &Case) -> Option<u64> {
-    case.id.strip_prefix(SEQUENCE_PREFIX)?.parse().ok()
+    let CaseKind::FreshSequence(number) = case.kind else { return None };
+    Some(number)
 }
 
 fn play(adapter: &mut dyn Adapter, sequence: &Sequence) -> Result<(), CaseError> {

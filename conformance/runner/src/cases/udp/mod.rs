@@ -33,8 +33,8 @@ mod ch18_leases;
 mod series;
 mod shared;
 
-use crate::cases::Case;
 use crate::cases::seed::Seed;
+use crate::cases::{Case, CaseKind};
 
 /// Returns all cases in the order in which a report lists their failures. The cases that many other
 /// cases rely on come first, and then the slowest cases, so that they start early. The last cases
@@ -119,5 +119,6 @@ pub(super) fn cases(seed: Seed, busy_steps: u32) -> Vec<Case> {
 /// Returns a case for each vector that a failure over UDP can name.
 pub(crate) fn single_vectors() -> Vec<Case> {
     let others = ch08_sync::digests::single_vectors().chain(ch09_legacy::single_vectors());
-    series::vectors::single_vectors().into_iter().chain(others).collect()
+    let cases = series::vectors::single_vectors().into_iter().chain(others);
+    cases.map(|case| Case { kind: CaseKind::VectorOverUdp, ..case }).collect()
 }

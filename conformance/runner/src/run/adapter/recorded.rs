@@ -1,12 +1,11 @@
 //! Runs the body of a test case on an adapter, and records its datagrams and steps.
 
-use crate::cases::{Case, Description, Needs};
+use crate::cases::{Case, CaseKind, Description, Needs};
 use crate::checks::{self, CheckedRequirements};
 use crate::implementation::Adapter;
 use crate::implementation::adapter::recording::RecordingAdapter;
 use crate::journal::{self, Journal};
 use crate::run::outcome::Script;
-use crate::sequences::CASE_PREFIX;
 use crate::trace::Trace;
 use crate::verdict::{LoggedDatagram, Verdict, Violation};
 
@@ -73,8 +72,8 @@ pub(super) fn run(
 
 /// Returns whether a case renders its steps itself, as vectors and generated sequences do.
 fn has_own_script(case: &Case) -> bool {
-    case.is_golden_vector
-        || case.id.starts_with(CASE_PREFIX)
+    case.kind.is_golden_vector()
+        || case.kind == CaseKind::Sequences
         || matches!(case.description, Description::Script(_))
 }
 

@@ -15,7 +15,7 @@ use self::cluster_evidence::ClusterEvidence;
 pub use self::crash::{Crash, CrashCause};
 use self::status::OutcomeStatus;
 use super::invocation::{Invocation, Task};
-use crate::cases::{Level, Needs};
+use crate::cases::{CaseKind, Level, Needs};
 use crate::checks::{CheckedRequirements, Shortfall};
 use crate::implementation::Implementation;
 use crate::implementation::adapter::diagnosis::AdapterFindings;
@@ -44,6 +44,8 @@ pub struct Outcome {
     pub needs: Needs,
     /// The id of the test case.
     pub case: String,
+    /// Where the inputs of the test case come from.
+    pub kind: CaseKind,
     /// The bug that the test case detects, if the case checks one whole vector.
     pub vector_detects: Option<String>,
     /// The bug that the test case was written to detect, if the case did not pass.
@@ -181,6 +183,7 @@ impl Outcome {
             implementation: implementation.to_owned(),
             needs,
             case: String::new(),
+            kind: CaseKind::Procedure,
             vector_detects: None,
             detects: None,
             description: None,

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Serialize, Serializer};
 
 use super::Results;
-use crate::cases::Case;
+use crate::cases::{Case, CaseKind};
 use crate::checks::Shortfall;
 use crate::run::outcome::part::Part;
 use crate::run::outcome::status::OutcomeStatus;
@@ -163,7 +163,7 @@ impl Applied<'_> {
             outcome.checked.model.shortfall.is_none()
                 && matches!(outcome.verdict, Verdict::Pass | Verdict::Fail(_))
         };
-        self.case.id.starts_with(sequences::CASE_PREFIX)
+        self.case.kind == CaseKind::Sequences
             && matches!(self.completion, Completion::Undecided(_))
             && !self.outcome.is_some_and(has_finished)
     }

@@ -16,12 +16,12 @@
 
 use std::sync::LazyLock;
 
-use crate::cases::{self, Case, Needs, Procedure, glob::matches};
+use crate::cases::{self, Case, CaseKind, Needs, Procedure, glob::matches};
 use crate::checks::record;
 use crate::implementation::Adapter;
 use crate::oracle::model::Finding;
 use crate::run::outcome::part::Part;
-use crate::sequences::{CASE_PREFIX, ModelOpinion, replay_under_model};
+use crate::sequences::{ModelOpinion, replay_under_model};
 use crate::spec::requirements::RequirementId;
 use crate::verdict::{CaseError, Origin, Verdict, Violation};
 
@@ -105,7 +105,7 @@ pub(in crate::run) fn blame_precondition(
 
     // The findings of sequences already come from the model, and a crash needs no other cause.
     let is_final = case.needs == Needs::Codec
-        || case.id.starts_with(CASE_PREFIX)
+        || case.kind == CaseKind::Sequences
         || symptom.requirement == "MGP1-ERR-004";
     let cause = if is_final { None } else { cause(case, profiles, adapter) };
     match cause.filter(|cause| cause.requirement != symptom.requirement) {

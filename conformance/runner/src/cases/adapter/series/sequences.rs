@@ -1,6 +1,6 @@
 //! Generated sequences with fixed random seeds, checked by the model.
 
-use crate::cases::{Case, Needs, declare};
+use crate::cases::{Case, CaseKind, Needs, declare};
 use crate::checks::{self, ModelFinding, ModelReport, Shortfall, expect};
 use crate::implementation::adapter::prefetch::StatePrefetcher;
 use crate::implementation::{Adapter, AdapterError};
@@ -21,7 +21,8 @@ pub(crate) fn cases() -> Vec<Case> {
 fn case(batch: Batch) -> Case {
     let fault = "departs from the model of the specification in a generated sequence of inputs";
     // A warning of the model must not keep a profile from being conformant.
-    let case = declare(&batch.case_id(), fault).may_skip_or_warn().describe(
+    let case = declare(&batch.case_id(), fault).of_kind(CaseKind::Sequences);
+    let case = case.may_skip_or_warn().describe(
         "Plays a fixed batch of generated sequences, each on a new node in virtual time. In a \
          sequence, peers join, restart, fall silent and send valid and invalid messages, the node \
          writes and deletes keys, and time passes or clocks step. After each input and each timer, \

@@ -168,7 +168,7 @@ mod tests {
             let Description::Script(render) = &case.description else {
                 // The cases of some chapters send vectors in their own way, and describe that.
                 let is_described = matches!(case.procedure, Procedure::Wire(_));
-                assert!(is_described || !case.is_golden_vector, "{} has no script", case.id);
+                assert!(is_described || !case.kind.is_golden_vector(), "{} has no script", case.id);
                 continue;
             };
 

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use crate::cases::{Case, Level, Needs, OVER_UDP, Procedure, declare};
+use crate::cases::{Case, CaseKind, Level, Needs, OVER_UDP, Procedure, declare};
 use crate::spec::fixtures::Vector;
 use crate::trace::Trace;
 use crate::udp::timeline::{UdpTimeline, plan, playable};
@@ -30,6 +30,7 @@ fn timeline_case(vector: Vector<UdpTimeline>) -> Case {
         .because(vector.why.clone())
         .with_script(vector.file.clone(), move || plan_of(&id))
         .of_vector(vector.requirements.clone(), Vec::new())
+        .of_kind(CaseKind::TimelineOverUdp)
         .at_level(Level::Timeline)
         .may_skip();
     for profile in vector.data.profiles() {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use crate::cases::{OVER_UDP, glob::matches};
+use crate::cases::glob::matches;
 use crate::implementation::KnownFailure;
 use crate::run::outcome::{INTEROP_ID_PREFIX, Outcome};
 use crate::verdict::Verdict;
@@ -39,7 +39,9 @@ pub fn stale_failures<'a>(
     let ids: BTreeSet<&str> = ids.collect();
     let is_interop = ids.first().is_some_and(|id| id.starts_with(INTEROP_ID_PREFIX));
     let own = outcomes.iter().filter(|outcome| outcome.involves(implementation));
-    let passed = own.clone().filter(|outcome| outcome.verdict == Verdict::Pass);
+    let refutes =
+        |outcome: &&Outcome| outcome.verdict == Verdict::Pass && !outcome.kind.repeats_over_udp();
+    let passed = own.clone().filter(refutes);
     let passed: BTreeSet<&str> = passed.map(|outcome| outcome.case.as_str()).collect();
 
     let problem = |entry: &KnownFailure| {
@@ -53,8 +55,7 @@ pub fn stale_failures<'a>(
         }
 
         let pattern = entry.pattern();
-        let passing = matching(&passed, &pattern).filter(|id| !id.ends_with(OVER_UDP));
-        let passing: Vec<&str> = passing.take(SHOWN).collect();
+        let passing: Vec<&str> = matching(&passed, &pattern).take(SHOWN).collect();
         if passing.is_empty() || own.clone().any(|outcome| entry.covers_history(outcome)) {
             return None;
         }
@@ -77,7 +78,7 @@ pub(super) fn doubtful_failures(
             .filter(|outcome| outcome.involves(implementation) && entry.names(&outcome.case));
         !own.clone().any(Outcome::is_problem)
             && own
-                .any(|outcome| outcome.verdict == Verdict::Pass && outcome.case.ends_with(OVER_UDP))
+                .any(|outcome| outcome.verdict == Verdict::Pass && outcome.kind.repeats_over_udp())
     };
     let warning = |KnownFailure { place, case, .. }: &KnownFailure| {
         format!(

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use super::stale::stale_failures;
 use super::*;
-use crate::cases::Needs;
+use crate::cases::{CaseKind, Needs};
 use crate::run::outcome::cluster_evidence::{Blame, ClusterEvidence};
 use crate::run::outcome::status::OutcomeStatus;
 use crate::spec::requirements::RequirementId;
@@ -135,7 +135,8 @@ fn an_entry_is_not_stale_while_the_history_shows_its_bug_in_another_case() {
 fn a_timeline_that_passes_over_udp_gives_a_warning_instead_of_making_an_entry_stale() {
     const TIMELINE: &str = "MGP1-LIV-008/suspect/over-udp";
     let entries = known("MGP1-LIV-008/suspect");
-    let mut outcomes = [outcome(TIMELINE, Verdict::Pass)];
+    let kind = CaseKind::TimelineOverUdp;
+    let mut outcomes = [Outcome { kind, ..outcome(TIMELINE, Verdict::Pass) }];
 
     assert_eq!(stale_failures(&entries, "n", &outcomes, [TIMELINE].into_iter()), []);
     assert_eq!(settle_known_failures(&entries, "n", &mut outcomes).len(), 1);
