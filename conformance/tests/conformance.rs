@@ -349,7 +349,7 @@ fn case_trial(subject: &Arc<Subject>, nodes: &SharedNodes, case: &Arc<Case>) -> 
         };
         note(&outcome);
 
-        if let Verdict::Skipped(reason) = &outcome.verdict {
+        if let Verdict::Skipped(reason) = outcome.verdict() {
             return skip(&case, reason);
         }
 
@@ -407,7 +407,7 @@ fn interop_trials(seed: u64) -> impl Iterator<Item = Trial> {
             let outcome = Lineup::new(pair.iter().collect(), seed, *slowdown).run(scenario);
             note(&outcome);
 
-            if outcome.verdict != Verdict::Pass {
+            if *outcome.verdict() != Verdict::Pass {
                 return Err(console::problem(&outcome).unwrap_or(outcome.summary()).into());
             }
             Ok(())

@@ -187,7 +187,7 @@ fn print_problems(results: &Results) {
 fn verdicts(case: &Case, results: &Results) -> String {
     let mut verdicts = Vec::new();
     for outcome in results.outcomes.iter().filter(|outcome| outcome.case == case.id) {
-        let why = match &outcome.verdict {
+        let why = match outcome.verdict() {
             Verdict::Skipped(why) => format!(": {why}"),
             _ if outcome.retry.is_some() => " after a retry".to_owned(),
             _ => String::new(),

@@ -10,7 +10,7 @@ use super::{ClusterEvidence, ID_PREFIX, InteropScenario, Participant, evidence};
 use crate::cases::{Level, Needs};
 use crate::implementation::RunOptions;
 use crate::run::{
-    Circumstances, Crash, Outcome, OutcomeStatus, Phase, RetryPolicy, apply_known_failures,
+    Circumstances, Crash, Outcome, OutcomeStatus, Phase, RetryPolicy, Stage, apply_known_failures,
     describe_speed,
 };
 use crate::run::{Invocation, Task};
@@ -108,7 +108,7 @@ impl<'a> Lineup<'a> {
         });
         let outcome = self.with_hang(outcome, attempts);
 
-        if scenario.phase() == Phase::Prerequisite && outcome.verdict != Verdict::Pass {
+        if scenario.phase() == Phase::Prerequisite && *outcome.verdict() != Verdict::Pass {
             self.cannot_join.store(true, Ordering::Relaxed);
         }
         outcome
@@ -130,7 +130,6 @@ impl<'a> Lineup<'a> {
             let mut cluster = attempt.cluster.clone().unwrap_or_default();
             cluster.findings = Vec::from_iter(finding);
             let mut hung = Outcome {
-                verdict,
                 crash,
                 cluster: Some(cluster),
                 further_proofs: Vec::new(),
@@ -138,6 +137,7 @@ impl<'a> Lineup<'a> {
                 attempts: outcome.attempts,
                 ..attempt
             };
+            hung.revise(Stage::Process, "a node has stayed silent", verdict);
             self.apply_known_failures(&mut hung);
             return hung;
         }

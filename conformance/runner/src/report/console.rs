@@ -310,11 +310,12 @@ fn reruns(results: &Results) -> String {
 
 /// Returns the problems in the order of the report, with one outcome for each crash.
 fn problems_of(results: &Results) -> Vec<&Outcome> {
-    let mut crashes = BTreeSet::new();
+    let mut crashes = Vec::new();
     let mut problems = Vec::new();
     for outcome in in_order(results).into_iter().filter(|outcome| outcome.is_problem()) {
-        let is_new = CrashKind::of(outcome).is_none_or(|crash| crashes.insert(crash));
-        if is_new {
+        let crash = CrashKind::of(outcome);
+        if crash.as_ref().is_none_or(|crash| !crashes.contains(crash)) {
+            crashes.extend(crash);
             problems.push(outcome);
         }
     }
@@ -486,7 +487,7 @@ fn skipped(results: &Results, screen: Screen) -> String {
 
     let mut groups: BTreeMap<&str, Group<'_>> = BTreeMap::new();
     for outcome in &results.outcomes {
-        if let Verdict::Skipped(why) = &outcome.verdict {
+        if let Verdict::Skipped(why) = outcome.verdict() {
             let why = why.lines().next().unwrap_or_default();
             let (stem, last_word) =
                 why.split_at(why.rfind(' ').map_or(why.len(), |space| space + 1));

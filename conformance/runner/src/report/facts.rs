@@ -53,7 +53,7 @@ pub fn of(outcome: &Outcome, depth: Depth, screen: Screen) -> Vec<Fact> {
     if let Some(cluster) = &outcome.cluster
         && outcome.is_problem()
     {
-        facts.extend(of_cluster(cluster, &outcome.verdict, depth));
+        facts.extend(of_cluster(cluster, outcome.verdict(), depth));
     }
     facts.extend(outcome.known_failure.clone().map(|reason| ("known", reason)));
     facts.extend(outcome.depends_on.explanation().map(|note| ("note", note)));
@@ -92,7 +92,7 @@ pub fn of(outcome: &Outcome, depth: Depth, screen: Screen) -> Vec<Fact> {
 /// Returns the facts for a page, which shows the short form of a failure and folds the rest.
 pub(super) fn of_page(outcome: &Outcome) -> Vec<Fact> {
     let full = of(outcome, Depth::Full, Screen::default());
-    let Verdict::Fail(violation) = &outcome.verdict else { return full };
+    let Verdict::Fail(violation) = outcome.verdict() else { return full };
 
     let short = of_violation(violation, outcome, Depth::Normal, Screen::PAGE).into_iter();
     let mut facts = Vec::from_iter(adapter::suspicion(outcome).map(|text| ("adapter", text)));
@@ -106,7 +106,7 @@ pub(super) fn of_page(outcome: &Outcome) -> Vec<Fact> {
 }
 
 fn of_verdict(outcome: &Outcome, depth: Depth, screen: Screen) -> Vec<Fact> {
-    match &outcome.verdict {
+    match outcome.verdict() {
         Verdict::Pass => Vec::new(),
         Verdict::Fail(violation) => of_violation(violation, outcome, depth, screen),
         Verdict::ClusterFailed(summary) => vec![("problem", summary.clone())],
@@ -135,7 +135,7 @@ fn of_other_attempts(outcome: &Outcome, screen: Screen) -> Vec<Fact> {
         facts.push(("first try", shorten(&first.summary(), screen.limit(MAX_SUMMARY))));
     }
     for other in outcome.unconfirmed() {
-        if first.is_none_or(|first| first.verdict != other.verdict) {
+        if first.is_none_or(|first| *first.verdict() != *other.verdict()) {
             facts.push(("also seen", shorten(&other.summary(), screen.limit(MAX_SUMMARY))));
         }
     }
@@ -144,7 +144,7 @@ fn of_other_attempts(outcome: &Outcome, screen: Screen) -> Vec<Fact> {
 
 /// Two attempts that fail in the same way still have other times and ports.
 fn is_same_failure(one: &Outcome, other: &Outcome) -> bool {
-    match (&one.verdict, &other.verdict) {
+    match (one.verdict(), other.verdict()) {
         (Verdict::Fail(one), Verdict::Fail(other)) => {
             (one.requirement, &one.difference) == (other.requirement, &other.difference)
         }
@@ -339,7 +339,7 @@ fn of_model(outcome: &Outcome, depth: Depth, screen: Screen) -> Vec<Fact> {
     }
 
     let shortfall = outcome.checked.model.shortfall.as_ref();
-    if let (Some(shortfall), Verdict::Fail(_)) = (shortfall, &outcome.verdict) {
+    if let (Some(shortfall), Verdict::Fail(_)) = (shortfall, outcome.verdict()) {
         facts.push(("cut short", shortfall.reason().to_owned()));
     }
     facts
@@ -385,7 +385,7 @@ fn logs(outcome: &Outcome, depth: Depth, screen: Screen) -> Vec<Fact> {
     let is_among_steps = depth == Depth::Normal
         && outcome.needs == Needs::Wire
         && !outcome.has_crashed()
-        && matches!(outcome.verdict, Verdict::Fail(_));
+        && matches!(outcome.verdict(), Verdict::Fail(_));
     let own = outcome.log.as_deref().filter(|_| !is_among_steps).map(end).unwrap_or_default();
 
     let mut facts = vec![("node log", own)];

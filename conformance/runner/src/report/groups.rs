@@ -130,7 +130,7 @@ pub(super) fn lines(results: &Results) -> Vec<String> {
 /// Returns the violation of a failure or a warning. A crash is never part of a group.
 fn violation_of(outcome: &Outcome) -> Option<&Violation> {
     let counts = matches!(outcome.status(), OutcomeStatus::Fail | OutcomeStatus::Warning);
-    match &outcome.verdict {
+    match outcome.verdict() {
         Verdict::Fail(violation) if counts && !outcome.has_crashed() => Some(violation),
         _ => None,
     }
@@ -180,7 +180,7 @@ enum Closeness {
 /// the violated rule, and then the cases that rely on that rule.
 fn distance(outcome: &Outcome) -> (Closeness, Level) {
     let level = outcome.level;
-    let Verdict::Fail(failure) = &outcome.verdict else { return (Closeness::Direct, level) };
+    let Verdict::Fail(failure) = outcome.verdict() else { return (Closeness::Direct, level) };
     if outcome.has_crashed() {
         return (Closeness::Direct, Level::Basic);
     }
@@ -220,7 +220,7 @@ pub struct FirstFailure {
 /// Returns the first failure of each implementation that has several, or has failed a basic case.
 pub fn first_failures(results: &Results) -> Vec<FirstFailure> {
     let is_failure = |outcome: &&Outcome| {
-        matches!(outcome.verdict, Verdict::Fail(_)) && outcome.status() == OutcomeStatus::Fail
+        matches!(outcome.verdict(), Verdict::Fail(_)) && outcome.status() == OutcomeStatus::Fail
     };
     let mut by_implementation: BTreeMap<&str, Vec<&Outcome>> = BTreeMap::new();
     for failure in in_order(results).into_iter().filter(is_failure) {

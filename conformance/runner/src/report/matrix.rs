@@ -141,7 +141,7 @@ fn reasons_to_skip<'a>(cells: impl Iterator<Item = &'a Outcome>) -> String {
     let mut lacking = BTreeSet::new();
     let mut reasons = BTreeSet::new();
     for outcome in cells {
-        match (&outcome.verdict, &outcome.cluster) {
+        match (outcome.verdict(), &outcome.cluster) {
             (_, Some(cluster)) if !cluster.lacking.is_empty() => {
                 lacking.extend(cluster.lacking.iter().map(String::as_str));
             }

@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
 use super::invocation::{Invocation, Task};
-use super::outcome::{Omission, Outcome};
+use super::outcome::{Omission, Outcome, Stage};
 use super::triage::known_failures::apply_known_failures;
 use crate::cases::{Case, Description, Procedure};
 use crate::implementation::Implementation;
@@ -27,13 +27,13 @@ pub fn run_case<R: Into<Outcome>>(
         }),
     };
 
-    if let Verdict::Fail(failure) = &outcome.verdict
+    if let Verdict::Fail(failure) = outcome.verdict()
         && requirements::reason_not_to_judge(&failure.requirement, &implementation.profiles)
             .is_some()
     {
         let reason = format!("the case relies on {}, which does not apply", failure.requirement);
         outcome.omission = Some(Omission::Unclaimed);
-        outcome.verdict = Verdict::Skipped(reason);
+        outcome.revise(Stage::Claims, "the profile is not claimed", Verdict::Skipped(reason));
     }
 
     // A procedure that waits for nodes to start measures its own time.
@@ -59,7 +59,7 @@ pub(super) fn complete(implementation: &Implementation, case: &Case, mut bare: O
 
     // The case's reason explains only its own checks. It does not explain a proof in the traffic or
     // in the history, or the violation to which a failed check was traced.
-    if let Verdict::Fail(violation) = &mut bare.verdict
+    if let Some(violation) = bare.violation_mut()
         && violation.why.is_none()
         && !violation.is_certain()
         && violation.history_check.is_none()

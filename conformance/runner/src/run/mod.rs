@@ -32,7 +32,9 @@ pub use invocation::{Invocation, Task};
 pub use outcome::attempt::{AttemptResult, Leniency, RecordedAttempt, Retry, VoidReason};
 pub use outcome::part::Part;
 pub use outcome::status::OutcomeStatus;
-pub use outcome::{Crash, CrashCause, DependsOn, Omission, Outcome, Script, details};
+pub use outcome::{
+    Crash, CrashCause, DependsOn, Omission, Outcome, Revision, Ruling, Script, Stage, details,
+};
 pub(crate) use outcome::{INTEROP_ID_PREFIX, cluster_evidence};
 pub use progress::Progress;
 pub use results::counts::StatusCounts;

@@ -87,8 +87,8 @@ fn a_timeline_over_udp_fails_a_broken_python_node_and_passes_the_correct_one() {
         let copy = audit::Copy::new(&repository, fault).unwrap();
         let node = [copy.implementation.clone()];
         // The other tests load the machine, and a timeline that is always late is skipped.
-        let mut verdicts =
-            (0..10).map(|_| run::run(&node, &cases, 1, &Quiet).outcomes.remove(0).verdict);
+        let mut verdicts = (0..10)
+            .map(|_| run::run(&node, &cases, 1, &Quiet).outcomes.remove(0).verdict().clone());
         verdicts
             .find(|verdict| !matches!(verdict, Verdict::Skipped(_)))
             .expect("an attempt without delays")

@@ -47,7 +47,7 @@ fn an_exit_is_a_refusal_but_a_crash_is_not() {
             "--set {set}",
         );
         let outcome = outcome(node, "MGP1-STO-005/too-deep");
-        assert_eq!(outcome.status(), status, "{reaction}: {:?}", outcome.verdict);
+        assert_eq!(outcome.status(), status, "{reaction}: {:?}", outcome.verdict());
     }
 }
 
@@ -85,7 +85,7 @@ fn a_default_that_differs_from_chapter_11_is_a_warning() {
     };
 
     let fast = with_default("set -- \"$@\" --gossip-interval-ms 200");
-    assert_eq!(fast.status(), OutcomeStatus::Warning, "{:?}", fast.verdict);
+    assert_eq!(fast.status(), OutcomeStatus::Warning, "{:?}", fast.verdict());
     assert!(Details::of(&fast).expected.unwrap().starts_with("gossipInterval to be 1000 ms"));
 
     assert_eq!(with_default("exit 2").status(), OutcomeStatus::Skipped);

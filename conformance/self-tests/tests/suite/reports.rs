@@ -86,7 +86,7 @@ fn results() -> Results {
             failure.detects = Some("keeps the older entry".to_owned());
             failure.description = Some("A member sends two entries for one key.".to_owned());
         }
-        if let Verdict::Fail(violation) = &mut failure.verdict {
+        if let Some(violation) = failure.violation_mut() {
             violation.trace = Trace::of(vec![
                 Step::action("p1 sends GOSSIP").at_ms(0),
                 Step::check(Mark::Held, "expect an entry").at_ms(0),
@@ -517,7 +517,8 @@ fn only_a_terminal_cuts_long_lines() {
             evidence: vec![outcome.datagrams[0].clone()],
             ..Violation::new("MGP1-STO-006", long("expected"), long("actual"))
         };
-        Outcome { verdict: Verdict::Fail(violation.into()), log: Some(long("log")), ..outcome }
+        let ruling = Outcome::from(Verdict::Fail(violation.into())).ruling;
+        Outcome { ruling, log: Some(long("log")), ..outcome }
     };
     let results = Results { outcomes: (0..2).map(failure).collect(), ..Results::default() };
 
@@ -535,7 +536,8 @@ fn ten_long_failures_fit_on_two_screens_and_show_their_culprits() {
         let mut culprit = outcome.datagrams[1].clone();
         culprit.bytes = b"{\"the culprit\":\"\xff\"}".to_vec();
         let violation = Violation::new("MGP1-STO-006", "x ".repeat(999 + number), "y ".repeat(999));
-        outcome.verdict = Verdict::Fail(Violation { evidence: vec![culprit], ..violation }.into());
+        let failure = Verdict::Fail(Violation { evidence: vec![culprit], ..violation }.into());
+        outcome.ruling = Outcome::from(failure).ruling;
         outcome.datagrams = vec![outcome.datagrams[0].clone(); 400];
         Outcome { log: Some("a line of another case\n".repeat(80)), ..outcome }
     };

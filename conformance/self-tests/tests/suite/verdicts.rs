@@ -71,6 +71,10 @@ fn outcome_of<'a>(results: &'a mut Results, requirement: &str) -> &'a mut Outcom
     results.outcomes.iter_mut().find(|outcome| outcome.requirements[0] == requirement).unwrap()
 }
 
+fn decide(outcome: &mut Outcome, verdict: Verdict) {
+    outcome.ruling = Outcome::from(verdict).ruling;
+}
+
 fn without_leases() -> Results {
     results(&["core", "leases"], |case| {
         let skipped = Verdict::Skipped("the command has no {register}".to_owned());
@@ -148,7 +152,7 @@ fn a_requirement_that_passing_cases_only_list_is_not_credited() {
 fn one_skipped_case_makes_its_profile_partial_and_the_verdict_says_why() {
     let mut results = all_pass(&["core", "leases"]);
     let reason = "the adapter does not have the capability lease";
-    outcome_of(&mut results, "MGP1-LEA-001").verdict = Verdict::Skipped(reason.to_owned());
+    decide(outcome_of(&mut results, "MGP1-LEA-001"), Verdict::Skipped(reason.to_owned()));
 
     let results = assessed(results);
     assert_eq!(verdicts(&results), [Conformant, Partial]);
@@ -198,7 +202,7 @@ fn one_undecided_case_prevents_conformance_even_if_other_cases_check_its_require
     for verdict in [Verdict::inconclusive("x", "y"), Verdict::Error("x".to_owned()), blocked] {
         let mut results = all_pass(&["core"]);
         let outcome = outcome_of(&mut results, "MGP1-JSN-004");
-        outcome.verdict = verdict;
+        decide(outcome, verdict);
         outcome.omission = Some(run::Omission::Blocked);
         assert_eq!(verdicts(&assessed(results)), [Partial]);
     }
@@ -248,7 +252,7 @@ fn a_node_that_could_not_be_built_is_not_tested_and_not_blamed() {
 #[test]
 fn a_violation_counts_against_the_profile_of_the_violated_requirement() {
     let mut results = all_pass(&["core", "networks"]);
-    outcome_of(&mut results, "MGP1-NET-002").verdict = Verdict::fail("MGP1-ERR-004", "x", "y");
+    decide(outcome_of(&mut results, "MGP1-NET-002"), Verdict::fail("MGP1-ERR-004", "x", "y"));
 
     let results = assessed(results);
     assert_eq!(verdicts(&results), [Failed, Partial]);
@@ -259,7 +263,7 @@ fn a_violation_counts_against_the_profile_of_the_violated_requirement() {
 fn a_known_failure_keeps_status_0_but_is_never_conformant() {
     let mut results = all_pass(&["core"]);
     let outcome = outcome_of(&mut results, "MGP1-JSN-004");
-    outcome.verdict = Verdict::fail("MGP1-JSN-004", "x", "y");
+    decide(outcome, Verdict::fail("MGP1-JSN-004", "x", "y"));
     outcome.known_failure = Some("later".to_owned());
 
     let results = assessed(results);
@@ -272,7 +276,7 @@ fn a_known_failure_keeps_status_0_but_is_never_conformant() {
 #[test]
 fn a_violated_should_is_named_but_does_not_prevent_conformance() {
     let mut results = all_pass(&["core"]);
-    outcome_of(&mut results, "MGP1-FRM-003").verdict = Verdict::fail("MGP1-FRM-003", "x", "y");
+    decide(outcome_of(&mut results, "MGP1-FRM-003"), Verdict::fail("MGP1-FRM-003", "x", "y"));
 
     let core = &assessed(results).profiles[0];
     assert_eq!(core.verdict, Conformant);
@@ -282,7 +286,7 @@ fn a_violated_should_is_named_but_does_not_prevent_conformance() {
 #[test]
 fn a_case_about_a_must_that_stops_at_a_warning_prevents_conformance() {
     let mut results = all_pass(&["core"]);
-    outcome_of(&mut results, "MGP1-JSN-004").verdict = Verdict::fail("MGP1-FRM-003", "x", "y");
+    decide(outcome_of(&mut results, "MGP1-JSN-004"), Verdict::fail("MGP1-FRM-003", "x", "y"));
     assert_eq!(assessed(results).profiles[0].verdict, Partial);
 }
 
@@ -331,8 +335,8 @@ fn every_format_shows_the_same_verdicts_and_marks_a_retry() {
         let skipped = Verdict::Skipped("the command has no {register}".to_owned());
         Some(if lists(case, "leases") { skipped } else { Verdict::Pass })
     });
-    outcome_of(&mut results, "MGP1-NET-002").verdict = Verdict::fail("MGP1-NET-002", "x", "y");
-    outcome_of(&mut results, "MGP1-LEG-001").verdict = Verdict::inconclusive("x", "y");
+    decide(outcome_of(&mut results, "MGP1-NET-002"), Verdict::fail("MGP1-NET-002", "x", "y"));
+    decide(outcome_of(&mut results, "MGP1-LEG-001"), Verdict::inconclusive("x", "y"));
     let retry = Retry { slowdown: 4, first_failure: "too late".to_owned() };
     outcome_of(&mut results, "MGP1-JSN-004").retry = Some(retry);
 

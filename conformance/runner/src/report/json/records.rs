@@ -239,7 +239,7 @@ impl<'a> OutcomeRecord<'a> {
         let (kept, datagrams_left_out) = datagram::shown(outcome, PASSED_DATAGRAMS);
         let longest = if datagram::is_abridged(outcome) { PASSED_BYTES } else { usize::MAX };
         let record = |logged: &LoggedDatagram| DatagramRecord::of(logged, longest);
-        let evidence = match &outcome.verdict {
+        let evidence = match outcome.verdict() {
             Verdict::Fail(violation) => Some(violation.evidence.iter().map(record).collect()),
             _ => None,
         };

@@ -43,7 +43,7 @@ fn failures(outcome: &Outcome) -> Vec<Failure> {
     let mut failures = Vec::new();
     let further = Vec::from_iter(outcome.further_findings().map(|(_, alone)| alone));
     for finding in std::iter::once(outcome).chain(&further) {
-        if let (Verdict::Fail(found), OutcomeStatus::Fail) = (&finding.verdict, finding.status()) {
+        if let (Verdict::Fail(found), OutcomeStatus::Fail) = (finding.verdict(), finding.status()) {
             failures.extend(violation(found.requirement.as_str(), &found.expected, &found.actual));
         }
     }

@@ -280,7 +280,7 @@ impl AdapterRun<'_> {
 
     /// Adds the outcome of a test case to the tally, and stops the run after enough failures.
     fn record(&self, tally: &mut Tally, worker: &mut Worker, index: usize, outcome: Outcome) {
-        if is_prerequisite(self.cases[index]) && matches!(outcome.verdict, Verdict::Fail(_)) {
+        if is_prerequisite(self.cases[index]) && matches!(outcome.verdict(), Verdict::Fail(_)) {
             tally.failed_prerequisites.insert(index);
         }
         let has_failed = outcome.status() == OutcomeStatus::Fail;
@@ -340,7 +340,7 @@ impl AdapterRun<'_> {
                 self.run_one(&mut open, *earlier);
             }
             let (outcome, _) = self.run_one(&mut open, index);
-            outcome.verdict != Verdict::Pass
+            *outcome.verdict() != Verdict::Pass
         };
         if earlier.is_empty() || fails_after(&[]) {
             return DependsOn::Alone;

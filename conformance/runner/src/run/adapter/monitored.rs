@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::implementation::adapter::TimeLimit;
 use crate::implementation::{Adapter, AdapterError, CaseLimit};
 use crate::run::outcome::status::OutcomeStatus;
-use crate::run::outcome::{Crash, CrashCause, Omission, Outcome};
+use crate::run::outcome::{Crash, CrashCause, Omission, Outcome, Stage};
 use crate::spec::settings::permitted_refusal;
 use crate::verdict::Verdict;
 
@@ -92,7 +92,8 @@ impl<'a> Monitored<'a> {
         let is_reported = outcome.findings().any(|(finding, _)| finding.is_crash)
             && matches!(breakdown, AdapterError::Died { .. });
         if !is_reported && !matches!(outcome.status(), OutcomeStatus::Fail | OutcomeStatus::Error) {
-            outcome.verdict = Verdict::Error(breakdown.to_string());
+            let error = Verdict::Error(breakdown.to_string());
+            outcome.revise(Stage::Breakdown, "the adapter has hung or exited", error);
             outcome.known_failure = None;
         }
     }

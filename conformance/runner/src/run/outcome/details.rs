@@ -53,7 +53,7 @@ impl Details {
             ..Self::default()
         };
 
-        match &outcome.verdict {
+        match outcome.verdict() {
             Verdict::Pass => {}
             Verdict::Fail(failure) => {
                 details.broken = Some(failure.requirement.to_string());

@@ -2,7 +2,7 @@
 //! but each finding is reported and matched against the known failures by itself.
 
 use super::status::OutcomeStatus;
-use super::{Omission, Outcome};
+use super::{Omission, Outcome, Stage};
 use crate::checks::{ModelFinding, Shortfall};
 use crate::verdict::{Verdict, Violation};
 
@@ -41,7 +41,7 @@ impl Outcome {
 
     /// Returns the findings that the verdict does not name.
     pub(crate) fn further_findings(&self) -> impl Iterator<Item = (&ModelFinding, Outcome)> {
-        self.findings().filter(|(_, alone)| alone.verdict != self.verdict)
+        self.findings().filter(|(_, alone)| *alone.verdict() != *self.verdict())
     }
 
     /// Lets `apply` mark each finding as known, and makes the most serious problem the verdict. A
@@ -56,7 +56,7 @@ impl Outcome {
         let first_note = outcomes.iter().find_map(|alone| alone.note.clone());
         let rank = |alone: &Outcome| {
             let is_warning =
-                matches!(&alone.verdict, Verdict::Fail(violation) if violation.is_warning());
+                matches!(alone.verdict(), Verdict::Fail(violation) if violation.is_warning());
             (is_warning, alone.known_failure.is_some())
         };
         let Some(worst) = outcomes.into_iter().min_by_key(rank) else { return };
@@ -72,19 +72,21 @@ impl Outcome {
 
         match (&self.checked.model.shortfall, gap) {
             (Some(Shortfall::Error(why)), _) if worst.status() != OutcomeStatus::Fail => {
-                self.verdict = Verdict::Error(why.clone());
+                let error = Verdict::Error(why.clone());
+                self.revise(Stage::Findings, "an error outweighs each finding", error);
             }
             (_, Some(gap)) if worst.status() != OutcomeStatus::Fail => {
-                self.verdict = Verdict::Inconclusive(Box::new(gap));
+                let undecided = Verdict::Inconclusive(Box::new(gap));
+                self.revise(Stage::Findings, "an undecided failure is not known", undecided);
                 self.known_failure = None;
             }
             _ => {
+                self.revise(Stage::Findings, "the most serious finding", worst.verdict().clone());
                 self.note = worst.note;
                 // All findings are known, and the entry of another finding may need an update.
                 if self.note.is_none() && worst.known_failure.is_some() {
                     self.note = first_note;
                 }
-                self.verdict = worst.verdict;
                 self.known_failure = worst.known_failure;
                 self.crash = worst.crash;
             }

@@ -6,6 +6,7 @@ mod crash;
 pub mod details;
 mod findings;
 pub(super) mod part;
+mod ruling;
 pub(super) mod status;
 
 use std::time::Duration;
@@ -13,6 +14,7 @@ use std::time::Duration;
 use self::attempt::{RecordedAttempt, Retry};
 use self::cluster_evidence::ClusterEvidence;
 pub use self::crash::{Crash, CrashCause};
+pub use self::ruling::{Revision, Ruling, Stage};
 use self::status::OutcomeStatus;
 use super::invocation::{Invocation, Task};
 use crate::cases::{CaseKind, Level, Needs};
@@ -60,8 +62,8 @@ pub struct Outcome {
     pub requirements: Vec<String>,
     /// The requirements that the test case really checked.
     pub checked: CheckedRequirements,
-    /// The verdict.
-    pub verdict: Verdict,
+    /// The [verdict](Self::verdict), and how it has changed.
+    pub ruling: Ruling,
     /// How long the test case took, including retries, but not the starts of its nodes.
     pub took: Duration,
     /// The datagrams that were exchanged, oldest first. Long cases omit the middle.
@@ -70,8 +72,6 @@ pub struct Outcome {
     pub log: Option<String>,
     /// Present if a node exited on its own or hung, or its adapter reported an internal error.
     pub crash: Option<Crash>,
-    /// Why this case reports a crash, a hang or a failed stop that another case may have caused.
-    pub attribution: Option<&'static str>,
     /// Why the test case was skipped, unless the node or the system lacks something that it needs.
     pub omission: Option<Omission>,
     /// How the test case passed, if it passed only after a retry.
@@ -191,12 +191,11 @@ impl Outcome {
             level: Level::Behaviour,
             requirements: Vec::new(),
             checked: CheckedRequirements::default(),
-            verdict,
+            ruling: Ruling::new(verdict),
             took,
             datagrams: Vec::new(),
             log: None,
             crash: None,
-            attribution: None,
             omission: None,
             retry: None,
             first_attempt: None,
@@ -222,19 +221,21 @@ impl Outcome {
         Self::omitted(Omission::Blocked, reason)
     }
 
-    /// Returns the outcome of the same case with the verdict of `other`.
+    /// Returns the outcome of the same case with the verdict of `other`, because no attempt has
+    /// decided the case.
     pub(super) fn replaced_by(&self, other: Self) -> Self {
+        let verdict = other.verdict().clone();
         let log = if other.is_problem() { self.log.clone() } else { None };
-        Self {
-            verdict: other.verdict,
+        let mut outcome = Self {
             omission: other.omission,
             crash: other.crash,
-            attribution: other.attribution,
             known_failure: other.known_failure,
             note: other.note,
             log,
             ..self.clone()
-        }
+        };
+        outcome.revise(Stage::Retries, "no attempt has decided the case", verdict);
+        outcome
     }
 
     /// Returns whether the outcome has a [`Crash`].
@@ -244,13 +245,15 @@ impl Outcome {
 
     /// Returns what else the reader must know about the failure.
     pub(crate) fn notes(&self) -> Option<String> {
-        let notes = Vec::from_iter(self.attribution.into_iter().chain(self.note.as_deref()));
+        let last = self.revisions().last().filter(|last| last.stage == Stage::Attribution);
+        let attribution = last.map(|revision| revision.reason);
+        let notes = Vec::from_iter(attribution.into_iter().chain(self.note.as_deref()));
         if notes.is_empty() { None } else { Some(notes.join("; ")) }
     }
 
     /// Returns whether a crash or the bytes of a datagram prove the failure.
     pub(crate) fn is_proven(&self) -> bool {
-        match (&self.verdict, &self.cluster) {
+        match (self.verdict(), &self.cluster) {
             (Verdict::Fail(violation), _) => violation.is_certain(),
             (Verdict::ClusterFailed(_), Some(cluster)) => {
                 cluster.findings.iter().any(|blame| blame.is_proven)
@@ -266,7 +269,7 @@ impl Outcome {
 
     /// Returns how the outcome counts in reports and in the exit status.
     pub fn status(&self) -> OutcomeStatus {
-        match &self.verdict {
+        match self.verdict() {
             Verdict::Fail(_) | Verdict::ClusterFailed(_) | Verdict::Inconclusive(_)
                 if self.known_failure.is_some() =>
             {
@@ -283,7 +286,7 @@ impl Outcome {
 
     /// Returns whether reports list the outcome as a problem: it neither passed nor was skipped.
     pub fn is_problem(&self) -> bool {
-        !matches!(self.verdict, Verdict::Pass | Verdict::Skipped(_))
+        !matches!(self.verdict(), Verdict::Pass | Verdict::Skipped(_))
     }
 
     /// Returns whether the implementation with this name took part.
@@ -296,7 +299,7 @@ impl Outcome {
 
     /// Returns the ids of the requirements that were violated, starting with the verdict's.
     pub fn violated(&self) -> Vec<&'static str> {
-        match (&self.verdict, &self.cluster) {
+        match (self.verdict(), &self.cluster) {
             (Verdict::Fail(violation), _) => {
                 let mut ids = vec![violation.requirement.as_str()];
                 for finding in &self.checked.model.findings {
@@ -316,7 +319,7 @@ impl Outcome {
 
     /// Returns the requirement whose check failed first, if the failure was traced to another one.
     pub(crate) fn symptom(&self) -> Option<&'static str> {
-        let Verdict::Fail(violation) = &self.verdict else { return None };
+        let Verdict::Fail(violation) = self.verdict() else { return None };
         violation.symptom().map(|id| id.as_str())
     }
 
@@ -337,7 +340,7 @@ impl Outcome {
     /// Describes the verdict in one sentence.
     pub fn summary(&self) -> String {
         let difference = self.cluster.as_ref().and_then(|cluster| cluster.differences.first());
-        match (&self.verdict, difference) {
+        match (self.verdict(), difference) {
             (Verdict::Pass, _) => "passed".to_owned(),
             (Verdict::Fail(violation), _) => {
                 format!("expected {}, got {}", violation.expected, violation.actual)
@@ -392,19 +395,16 @@ impl Outcome {
             limit(text);
         }
 
-        let evidence = match &mut self.verdict {
-            Verdict::Fail(violation) => {
-                limit_violation(violation);
-                &mut violation.evidence[..]
-            }
-            Verdict::Error(text) | Verdict::Skipped(text) => {
-                limit(text);
-                &mut []
-            }
-            _ => &mut [],
+        let limit_datagrams = |datagrams: &mut [LoggedDatagram]| {
+            datagrams.iter_mut().for_each(|datagram| datagram.bytes.truncate(MAX_DATAGRAM));
         };
-        for datagram in self.datagrams.iter_mut().chain(evidence) {
-            datagram.bytes.truncate(MAX_DATAGRAM);
+        limit_datagrams(&mut self.datagrams);
+        if let Some(violation) = self.violation_mut() {
+            limit_violation(violation);
+            limit_datagrams(&mut violation.evidence);
+        }
+        if let Some(text) = self.text_mut() {
+            limit(text);
         }
     }
 }

@@ -161,7 +161,7 @@ impl Applied<'_> {
     fn lacks_sequences(&self) -> bool {
         let has_finished = |outcome: &Outcome| {
             outcome.checked.model.shortfall.is_none()
-                && matches!(outcome.verdict, Verdict::Pass | Verdict::Fail(_))
+                && matches!(outcome.verdict(), Verdict::Pass | Verdict::Fail(_))
         };
         self.case.kind == CaseKind::Sequences
             && matches!(self.completion, Completion::Undecided(_))
@@ -272,7 +272,7 @@ fn completion_of(case: &Case, outcome: &Outcome) -> Option<Completion> {
         None => {}
     }
 
-    Some(match &outcome.verdict {
+    Some(match outcome.verdict() {
         Verdict::Pass => Completion::Passed,
         Verdict::Fail(violation)
             if violation.symptom().is_some() && outcome.checked.model.findings.is_empty() =>
@@ -520,7 +520,7 @@ impl Violations {
     }
 
     fn add(&mut self, profile: &str, outcome: &Outcome) {
-        let Verdict::Fail(violation) = &outcome.verdict else { return };
+        let Verdict::Fail(violation) = outcome.verdict() else { return };
         let requirement = violation.requirement.requirement();
         if requirement.profile != profile {
             return;

@@ -7,7 +7,7 @@ use crate::implementation::shortage::{self, Shortage};
 use crate::oracle::pattern::excerpt;
 use crate::run::outcome::attempt::{AttemptResult, Leniency, RecordedAttempt, Retry, VoidReason};
 use crate::run::outcome::status::OutcomeStatus;
-use crate::run::outcome::{Omission, Outcome};
+use crate::run::outcome::{Omission, Outcome, Stage};
 use crate::run::triage::attempt::{Circumstances, skip};
 use crate::run::triage::retry::{Decision, MAX_SHORTAGES, decide};
 use crate::verdict::Verdict;
@@ -77,7 +77,7 @@ impl Attempts {
         outcome: Outcome,
         circumstances: &Circumstances,
     ) -> AttemptResult {
-        let is_beyond_doubt = outcome.verdict == Verdict::Pass || outcome.is_proven();
+        let is_beyond_doubt = *outcome.verdict() == Verdict::Pass || outcome.is_proven();
         let is_late =
             matches!(circumstances.disturbance, Some(VoidReason::Late | VoidReason::Slow));
         // A lack of threads shows only in a test, which is too costly for each late timeline.
@@ -106,7 +106,8 @@ impl Attempts {
     /// Returns the outcome of a case whose expectations have turned out not to apply to the node.
     pub(in crate::run) fn withdraw(&mut self, mut skipped: Outcome) -> Outcome {
         if let Some(failed) = self.first_violation() {
-            skipped.verdict = skip(&failed.outcome.verdict, skipped.summary());
+            let verdict = skip(failed.outcome.verdict(), skipped.summary());
+            skipped.revise(Stage::Retries, "an attempt has failed before the skip", verdict);
         }
         let unsupported =
             |attempt| RecordedAttempt { result: AttemptResult::Unsupported, ..attempt };
@@ -125,7 +126,7 @@ impl Attempts {
 
         let setback = self.list.iter().position(RecordedAttempt::is_setback);
         let first = setback.map(|index| &self.list[index].outcome);
-        if let (Verdict::Pass, Some(first), Some(index)) = (&outcome.verdict, first, accepted) {
+        if let (Verdict::Pass, Some(first), Some(index)) = (outcome.verdict(), first, accepted) {
             let slowdown = self.list[index].leniency.slowdown();
             outcome.retry =
                 Some(Retry { slowdown, first_failure: excerpt(&what_went_wrong(first)) });
@@ -183,7 +184,7 @@ impl Attempts {
 
 /// Skips a timeline because of its last problem.
 fn unmeasured(last: &RecordedAttempt) -> Outcome {
-    let reason = match (&last.outcome.verdict, last.result) {
+    let reason = match (last.outcome.verdict(), last.result) {
         (Verdict::Error(why), _) => return Outcome::omitted(Omission::NoStart, why.clone()),
         (_, AttemptResult::Void(VoidReason::Stall)) => {
             "the timeline could not be measured, because the suite itself stalled".to_owned()
@@ -199,8 +200,8 @@ fn unmeasured(last: &RecordedAttempt) -> Outcome {
 
 /// Returns the verdict of any other case whose last problem was not confirmed.
 fn undecided(last: &RecordedAttempt) -> Verdict {
-    let missing = match (&last.outcome.verdict, last.result) {
-        (Verdict::Inconclusive(_) | Verdict::Error(_), _) => return last.outcome.verdict.clone(),
+    let missing = match (last.outcome.verdict(), last.result) {
+        (Verdict::Inconclusive(_) | Verdict::Error(_), _) => return last.outcome.verdict().clone(),
         (_, AttemptResult::Void(VoidReason::Stall)) => {
             "an attempt in which the suite itself did not stall"
         }
@@ -217,7 +218,7 @@ impl Outcome {
             _ => self,
         };
         let is_failure = |outcome: &Outcome| {
-            matches!(outcome.verdict, Verdict::Fail(_) | Verdict::ClusterFailed(_))
+            matches!(outcome.verdict(), Verdict::Fail(_) | Verdict::ClusterFailed(_))
         };
         let mut seen = BTreeSet::new();
         if is_failure(shown) {
@@ -237,7 +238,7 @@ impl Outcome {
 
 /// Leaves out the advice of an inconclusive attempt, because the retry has already followed it.
 fn what_went_wrong(attempt: &Outcome) -> String {
-    match &attempt.verdict {
+    match attempt.verdict() {
         Verdict::Fail(violation) => {
             format!("expected {}, but got {}", violation.expected, violation.actual)
         }
@@ -294,7 +295,7 @@ mod tests {
                 list.iter().filter(|(_, result)| matches!(result, Proven | Suspect { .. }));
             for (_, result) in problems {
                 assert!(
-                    shown.iter().any(|outcome| outcome.verdict == verdict(*result)),
+                    shown.iter().any(|outcome| *outcome.verdict() == verdict(*result)),
                     "{list:?}"
                 );
                 if *result != WARNING {
@@ -339,7 +340,7 @@ mod tests {
 
         let outcome = attempts.withdraw(Verdict::Skipped("other defaults".to_owned()).into());
         let summary = "other defaults\n  the check of MGP1-LIV-001 expected x, but got y";
-        assert_eq!(outcome.verdict, Verdict::Skipped(summary.to_owned()));
+        assert_eq!(*outcome.verdict(), Verdict::Skipped(summary.to_owned()));
     }
 
     #[test]

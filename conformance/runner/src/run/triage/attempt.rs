@@ -23,7 +23,7 @@ const LONG_STALL: Duration = Duration::from_millis(500);
 /// Returns the verdict of one attempt over UDP. The attempt also fails if a node crashed, logged an
 /// encryption key, or sent a datagram that violates a MUST.
 pub fn attempt_verdict(attempt: Attempt) -> Verdict {
-    judge(&attempt).verdict
+    judge(&attempt).verdict().clone()
 }
 
 /// Returns the outcome of one attempt, without its datagrams and logs.
@@ -50,9 +50,9 @@ pub(in crate::run) fn judge(attempt: &Attempt) -> Outcome {
     };
 
     // A node cannot react to a signal that it never got.
-    let has_failed = matches!(outcome.verdict, Verdict::Fail(_) | Verdict::Inconclusive(_));
+    let has_failed = matches!(outcome.verdict(), Verdict::Fail(_) | Verdict::Inconclusive(_));
     if attempt.obstacle == Some(Obstacle::SwallowedSignal) && has_failed && !outcome.is_proven() {
-        return skip(&outcome.verdict, swallowed_sigterm()).into();
+        return skip(outcome.verdict(), swallowed_sigterm()).into();
     }
     outcome
 }
@@ -239,7 +239,7 @@ impl AttemptResult {
             return Self::Void(cause);
         }
 
-        let violation = match &outcome.verdict {
+        let violation = match outcome.verdict() {
             Verdict::Fail(violation) => Some(violation),
             _ => None,
         };

@@ -17,7 +17,7 @@ use crate::run::case::run_case;
 use crate::run::outcome::Script;
 use crate::run::outcome::attempt::VoidReason;
 use crate::run::outcome::status::OutcomeStatus;
-use crate::run::outcome::{CHECKED_REPLAYS, DependsOn, Outcome};
+use crate::run::outcome::{CHECKED_REPLAYS, DependsOn, Outcome, Stage};
 use crate::run::progress::Progress;
 use crate::run::retry::capacity::is_memory_tight;
 use crate::run::triage::attempt::{Circumstances, judge};
@@ -39,7 +39,7 @@ pub fn run_udp_case(implementation: &Implementation, case: &Case, nodes: &Nodes)
     if !outcome.has_crashed()
         && let Some(crashed) = seen_crash(&outcome).cloned()
     {
-        charge(&mut outcome, crashed);
+        charge(&mut outcome, Stage::Process, "a shared node has crashed", crashed);
     }
     outcome
 }
@@ -114,7 +114,9 @@ impl<'a> CaseRunner<'a> {
                 _ => Err(CaseError::Invalid("this case is no timeline".to_owned())),
             };
             let (mut outcome, attempt) = self.observe(case, &self.nodes.for_timeline(), play);
-            found.add_steps(&mut outcome.verdict);
+            if let Some(violation) = outcome.violation_mut() {
+                found.add_steps(violation);
+            }
             options.clock_lag += found.clock_lag;
             (outcome, circumstances_of_timeline(&attempt, found))
         })
@@ -128,7 +130,7 @@ impl<'a> CaseRunner<'a> {
 
     /// Notes how a case has ended. No other case repeats a violation in the traffic that it reports.
     pub(super) fn note_result(&self, outcome: &Outcome) {
-        if let Verdict::Fail(violation) = &outcome.verdict
+        if let Verdict::Fail(violation) = outcome.verdict()
             && lock(&self.in_traffic).contains(&(outcome.case.clone(), violation.requirement))
         {
             self.nodes.checkers.reporters.confirm(violation.requirement, &outcome.case);
@@ -200,7 +202,7 @@ impl<'a> CaseRunner<'a> {
 
     /// Makes one attempt at a Rust case, followed by the controls that may explain its failure.
     fn attempt(&self, case: &Case, nodes: &Nodes) -> (Outcome, Circumstances) {
-        let (outcome, attempt) = self.observe(case, nodes, |harness| match &case.procedure {
+        let (mut outcome, attempt) = self.observe(case, nodes, |harness| match &case.procedure {
             Procedure::Wire(procedure) => procedure(harness),
             _ => Err(CaseError::Invalid("this case is a timeline or needs an adapter".to_owned())),
         });
@@ -211,15 +213,16 @@ impl<'a> CaseRunner<'a> {
 
         // The first control that proves a violation takes the place of this attempt.
         let mut proof = None;
-        let verdict = blame_dependent(outcome.verdict.clone(), case, |control| {
+        let verdict = blame_dependent(outcome.verdict().clone(), case, |control| {
             let (control_outcome, control_circumstances) = self.attempt(control, nodes);
-            let verdict = control_outcome.verdict.clone();
+            let verdict = control_outcome.verdict().clone();
             if proof.is_none() && control_outcome.is_proven() {
                 proof = Some((control_outcome, control_circumstances));
             }
             verdict
         });
-        proof.unwrap_or((Outcome { verdict, ..outcome }, circumstances))
+        outcome.revise(Stage::Precondition, "a control case has failed too", verdict);
+        proof.unwrap_or((outcome, circumstances))
     }
 
     /// Runs the body of a case once, and returns its outcome with the observations behind it.
@@ -272,11 +275,12 @@ impl<'a> CaseRunner<'a> {
 
         // A timeline renders its own steps.
         let journal = case.timeline().is_none().then(|| harness.journal());
-        match (&mut outcome.verdict, journal) {
-            (Verdict::Fail(violation), Some(journal)) => {
+        let shows_pass = is_verbose && *outcome.verdict() == Verdict::Pass;
+        match (outcome.violation_mut(), journal) {
+            (Some(violation), Some(journal)) => {
                 transcript::explain(violation, &attempt, journal);
             }
-            (Verdict::Pass, _) if is_verbose => {
+            _ if shows_pass => {
                 let trace = match journal {
                     Some(journal) if offered.is_empty() => journal.trace(),
                     _ => offered,
@@ -327,7 +331,7 @@ impl<'a> CaseRunner<'a> {
             nodes.blockers = Arc::default();
             let (alone, _) = self.attempt(case, &nodes);
             self.dismiss_silent_nodes(&case.id);
-            if alone.verdict == Verdict::Pass {
+            if *alone.verdict() == Verdict::Pass {
                 outcome.depends_on = DependsOn::WholeRun;
             } else if alone.violated() == outcome.violated() {
                 outcome.depends_on = DependsOn::Alone;
@@ -417,6 +421,6 @@ mod tests {
         }
 
         let error = Verdict::Error("internal error in the suite: a bug".to_owned());
-        assert_eq!(attempts.finish(None).verdict, error);
+        assert_eq!(*attempts.finish(None).verdict(), error);
     }
 }

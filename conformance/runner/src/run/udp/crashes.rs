@@ -9,7 +9,7 @@ use crate::implementation::Implementation;
 use crate::implementation::node::Exit;
 use crate::run::case::complete;
 use crate::run::outcome::status::OutcomeStatus;
-use crate::run::outcome::{Crash, CrashCause, DependsOn, Outcome};
+use crate::run::outcome::{Crash, CrashCause, DependsOn, Outcome, Stage};
 use crate::run::triage::attempt::{crash, wrong_exit_status};
 use crate::spec::requirements;
 use crate::verdict::Verdict;
@@ -40,12 +40,11 @@ pub(super) fn report_crash(
         took: outcome.took,
         log: exit.log.clone(),
         crash: Some(Crash::of_exit(exit)),
-        attribution: Some(
-            "no case reproduced the crash of this shared node, so another case may be the cause",
-        ),
         ..Verdict::Fail(Box::new(crash(exit.to_string()))).into()
     };
-    charge(outcome, complete(implementation, case, crashed));
+    let reason =
+        "no case reproduced the crash of this shared node, so another case may be the cause";
+    charge(outcome, Stage::Attribution, reason, complete(implementation, case, crashed));
 }
 
 /// Fails a case for a node that `--graceful-stop` has stopped, unless an outcome shows that the
@@ -73,15 +72,15 @@ pub(super) fn report_failed_shutdown(
     let failed = Outcome {
         took: outcome.took,
         log: exit.log.clone(),
-        attribution: Some("--graceful-stop sent the signal after the case had ended"),
         ..Verdict::Fail(Box::new(violation)).into()
     };
-    charge(outcome, complete(implementation, case, failed));
+    let reason = "--graceful-stop sent the signal after the case had ended";
+    charge(outcome, Stage::Attribution, reason, complete(implementation, case, failed));
 }
 
 /// Returns whether an outcome reports this crash already.
 fn shows(outcome: &Outcome, exit: &Exit, users: &[String]) -> bool {
-    let (Verdict::Fail(_), Some(crash)) = (&outcome.verdict, &outcome.crash) else { return false };
+    let (Verdict::Fail(_), Some(crash)) = (outcome.verdict(), &outcome.crash) else { return false };
     let is_user = users.is_empty() || users.contains(&outcome.case);
     let is_same = crash.cause == CrashCause::Exit(exit.signature());
 
@@ -120,14 +119,14 @@ pub(super) fn seen_crash(outcome: &Outcome) -> Option<&Outcome> {
 }
 
 /// Fails a case for a crash, and keeps the case's attempts.
-pub(super) fn charge(outcome: &mut Outcome, crashed: Outcome) {
+pub(super) fn charge(outcome: &mut Outcome, stage: Stage, reason: &'static str, crashed: Outcome) {
     // A known crash must not displace a new failure.
     if outcome.status() == OutcomeStatus::Fail && crashed.status() == OutcomeStatus::Known {
         return;
     }
 
-    let mut earlier = std::mem::replace(outcome, crashed);
-    if earlier.verdict == Verdict::Pass && earlier.depends_on == DependsOn::Alone {
+    let mut earlier = outcome.replace(stage, reason, crashed);
+    if *earlier.verdict() == Verdict::Pass && earlier.depends_on == DependsOn::Alone {
         outcome.depends_on = DependsOn::WholeRun;
     }
     outcome.attempts = std::mem::take(&mut earlier.attempts);

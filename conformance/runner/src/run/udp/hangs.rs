@@ -8,7 +8,7 @@ use crate::implementation::Implementation;
 use crate::implementation::node::silence::Hang;
 use crate::lock;
 use crate::run::case::complete;
-use crate::run::outcome::{Crash, CrashCause, Outcome};
+use crate::run::outcome::{Crash, CrashCause, Outcome, Stage};
 use crate::run::progress::Progress;
 use crate::spec::requirements;
 use crate::trace::Trace;
@@ -117,16 +117,17 @@ fn report_hang(
         return;
     }
     hung.took = outcome.took;
-    if witnesses.len() > 1 {
-        hung.attribution =
-            Some("several cases shared the silent node, so another may be the cause");
-    }
 
     // The hang explains a missing reply, even if the hang is a known failure.
     if outcome.is_problem() && !outcome.is_proven() {
         outcome.known_failure.clone_from(&hung.known_failure);
     }
-    charge(outcome, hung);
+    if witnesses.len() > 1 {
+        let reason = "several cases shared the silent node, so another may be the cause";
+        charge(outcome, Stage::Attribution, reason, hung);
+    } else {
+        charge(outcome, Stage::Process, "its node has stayed silent", hung);
+    }
 }
 
 /// Returns the outcome of a test case whose node has stayed silent, with the evidence of the attempt
@@ -144,12 +145,12 @@ pub(super) fn outcome_of_hang(
         ..hang.verdict.clone().into()
     };
 
-    if let Verdict::Fail(violation) = &mut hung.verdict {
+    if let Some(violation) = hung.violation_mut() {
         let profiles = &implementation.profiles;
         if requirements::reason_not_to_judge(&violation.requirement, profiles).is_some() {
             return None;
         }
-        if let Verdict::Fail(symptom) = &witness.verdict {
+        if let Verdict::Fail(symptom) = witness.verdict() {
             violation.evidence.clone_from(&symptom.evidence);
             // The hang has the log of its own process.
             violation.trace = Trace { log: Vec::new(), ..symptom.trace.clone() };

@@ -222,7 +222,7 @@ impl<'a> UdpSession<'a> {
 
     /// Notes what an outcome means for the other cases.
     fn note(&self, case: &Case, outcome: &Outcome) {
-        if matches!(&outcome.verdict, Verdict::Fail(violation) if violation.only_warns == Some(WarningReason::OtherDefault))
+        if matches!(outcome.verdict(), Verdict::Fail(violation) if violation.only_warns == Some(WarningReason::OtherDefault))
         {
             let lacks_one = !missing_timing_placeholders(self.implementation).is_empty();
             self.has_other_default.store(lacks_one, Ordering::Relaxed);

@@ -37,7 +37,7 @@ pub(super) fn attach(
     began: Instant,
 ) {
     let mut moment = None;
-    if let Verdict::Fail(violation) = &outcome.verdict {
+    if let Verdict::Fail(violation) = outcome.verdict() {
         moment = include(&violation.evidence, &mut datagrams).map(|elapsed| began + elapsed);
         // Other threads read the nodes' output, and can lag behind the datagram that failed.
         Timeout::after(LOG_DELAY).wait();
@@ -45,7 +45,7 @@ pub(super) fn attach(
 
     let nodes = harness.used_nodes();
     if !outcome.has_crashed()
-        && let Verdict::Fail(violation) = &mut outcome.verdict
+        && let Some(violation) = outcome.violation_mut()
     {
         let mut shown = nodes.clone();
         shown.retain(|node| !harness.journal().omits_node(node.address));

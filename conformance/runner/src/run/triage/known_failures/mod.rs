@@ -19,7 +19,7 @@ use std::borrow::Cow;
 use crate::cases::glob::matches;
 use crate::implementation::KnownFailure;
 use crate::oracle::{self, sealed};
-use crate::run::outcome::{INTEROP_ID_PREFIX, Outcome};
+use crate::run::outcome::{INTEROP_ID_PREFIX, Outcome, Stage};
 use crate::verdict::{Direction, LoggedDatagram, Verdict, Violation};
 
 /// Applies the first two rules to each finding of an outcome. If an entry names the test case but
@@ -83,7 +83,8 @@ fn uncover_further_proof(outcome: &mut Outcome, entries: &[&KnownFailure]) {
     outcome.note = Some(format!("the known failure at {place} does not cover {id}"));
     // The report of a cluster lists all its findings anyway.
     if outcome.cluster.is_none() {
-        outcome.verdict = Verdict::Fail(Box::new(proof));
+        let failure = Verdict::Fail(Box::new(proof));
+        outcome.revise(Stage::KnownFailures, "no known failure covers this proof", failure);
     }
 }
 
@@ -91,7 +92,7 @@ fn uncover_further_proof(outcome: &mut Outcome, entries: &[&KnownFailure]) {
 /// datagram, so it takes each effect for another violation. Only the format of what the node sends
 /// does not depend on the node's state.
 fn is_consequence(proof: &Violation, outcome: &Outcome) -> bool {
-    matches!(&outcome.verdict, Verdict::Fail(failure) if is_failure_to_reject(failure))
+    matches!(outcome.verdict(), Verdict::Fail(failure) if is_failure_to_reject(failure))
         && !is_about_format(proof)
 }
 
@@ -115,7 +116,7 @@ fn is_about_format(violation: &Violation) -> bool {
 
 fn is_coverable(outcome: &Outcome) -> bool {
     matches!(
-        outcome.verdict,
+        outcome.verdict(),
         Verdict::Fail(_) | Verdict::ClusterFailed(_) | Verdict::Inconclusive(_)
     )
 }
@@ -146,7 +147,7 @@ impl KnownFailure {
 
     /// The second rule: returns whether the check of a node's history has found the entry's bug.
     fn covers_history(&self, failure: &Outcome) -> bool {
-        let Verdict::Fail(violation) = &failure.verdict else { return false };
+        let Verdict::Fail(violation) = failure.verdict() else { return false };
         violation.history_check.is_some()
             && !failure.has_crashed()
             && violation.requirement == self.own_requirement()

@@ -39,8 +39,9 @@ pub fn stale_failures<'a>(
     let ids: BTreeSet<&str> = ids.collect();
     let is_interop = ids.first().is_some_and(|id| id.starts_with(INTEROP_ID_PREFIX));
     let own = outcomes.iter().filter(|outcome| outcome.involves(implementation));
-    let refutes =
-        |outcome: &&Outcome| outcome.verdict == Verdict::Pass && !outcome.kind.repeats_over_udp();
+    let refutes = |outcome: &&Outcome| {
+        *outcome.verdict() == Verdict::Pass && !outcome.kind.repeats_over_udp()
+    };
     let passed = own.clone().filter(refutes);
     let passed: BTreeSet<&str> = passed.map(|outcome| outcome.case.as_str()).collect();
 
@@ -77,8 +78,9 @@ pub(super) fn doubtful_failures(
             .iter()
             .filter(|outcome| outcome.involves(implementation) && entry.names(&outcome.case));
         !own.clone().any(Outcome::is_problem)
-            && own
-                .any(|outcome| outcome.verdict == Verdict::Pass && outcome.kind.repeats_over_udp())
+            && own.any(|outcome| {
+                *outcome.verdict() == Verdict::Pass && outcome.kind.repeats_over_udp()
+            })
     };
     let warning = |KnownFailure { place, case, .. }: &KnownFailure| {
         format!(
