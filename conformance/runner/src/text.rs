@@ -3,7 +3,7 @@
 pub(crate) use conformance_driver::text::ascii_json;
 pub use conformance_driver::text::shorten;
 
-/// Makes a node's text safe to print. Removes color codes, and escapes the characters that control
+/// Makes a node's text safe to print. Removes color codes, and names the characters that control
 /// a terminal, change the direction of text, or start a command for a CI runner.
 pub fn printable(text: &str) -> String {
     // An unfinished escape sequence must not swallow the lines after it.
@@ -17,7 +17,7 @@ pub fn printable(text: &str) -> String {
             | '\u{61c}'
             | '\u{200e}'..='\u{200f}'
             | '\u{2028}'..='\u{202e}'
-            | '\u{2066}'..='\u{2069}' => printable.extend(character.escape_unicode()),
+            | '\u{2066}'..='\u{2069}' => printable += &format!("«U+{:04X}»", u32::from(character)),
             _ => printable.push(character),
         }
     }
@@ -27,9 +27,9 @@ pub fn printable(text: &str) -> String {
 /// GitHub's runner obeys a line that starts with `::name::` or contains `##[`, and Azure's runner
 /// obeys `##vso[`.
 fn without_ci_command(line: &str) -> String {
-    let line = line.replace("##[", "#\\u{23}[").replace("##vso[", "#\\u{23}vso[");
+    let line = line.replace("##[", "#«U+0023»[").replace("##vso[", "#«U+0023»vso[");
     match line.trim_start().strip_prefix("::") {
-        Some(rest) if rest.contains("::") => line.replacen(':', "\\u{3a}", 1),
+        Some(rest) if rest.contains("::") => line.replacen(':', "«U+003A»", 1),
         _ => line,
     }
 }
@@ -51,6 +51,6 @@ mod tests {
     #[test]
     fn no_line_of_a_node_is_a_command_for_a_ci_runner() {
         let log = printable("up\n  ::error::x\na ##[error]x\n::1 is my address");
-        assert_eq!(log, "up\n  \\u{3a}:error::x\na #\\u{23}[error]x\n::1 is my address");
+        assert_eq!(log, "up\n  «U+003A»:error::x\na #«U+0023»[error]x\n::1 is my address");
     }
 }

@@ -326,7 +326,7 @@ fn no_text_of_a_node_controls_the_terminal_or_breaks_the_xml() {
         roxmltree::Document::parse(&junit::report(&results, &about()).unwrap()).unwrap();
         for text in [console::render(&results), summary::markdown(&results)] {
             assert!(text.contains("red "));
-            assert_eq!(text.contains("\\u{202e}"), portion.contains(&'\u{202e}'));
+            assert_eq!(text.contains("«U+202E»"), portion.contains(&'\u{202e}'));
             assert_eq!(text.find(is_harmful), None);
         }
     }

@@ -146,7 +146,8 @@ mod tests {
         let text = render(vec![failed("case", "MGP1-LIV-001", actual)]);
 
         let escaped =
-            r"actual: 100%250A\u{d}::warning::a%0A\u{3a}:warning::b #\u{23}[error]c".to_owned();
+            "actual: 100%250A«U+000D»::warning::a%0A«U+003A»:warning::b #«U+0023»[error]c"
+                .to_owned();
         assert!(text.ends_with(&(escaped + "\n")), "{text}");
         assert_eq!(text.lines().count(), 1, "{text}");
     }
