@@ -9,8 +9,8 @@ use super::run::CaseOptions;
 use super::{print, warn};
 use crate::cases::{self, Case, Description};
 use crate::exit_status::Conclusion;
-use crate::files;
 use crate::implementation::check_profiles;
+use crate::report::destination::Destination;
 use crate::spec::requirements::{self, Requirement};
 
 const CORE: &str = "core";
@@ -173,13 +173,9 @@ fn requirement_value(requirement: &Requirement, suite: &[Case]) -> Value {
 }
 
 fn write_json(file: &Path, list: &Value) -> Result<(), String> {
-    let text = format!("{list:#}\n");
-    if file == Path::new("-") {
-        print(&text);
-        return Ok(());
-    }
-
-    files::check_writable(file)
-        .and_then(|()| files::write(file, text.as_bytes()))
+    let destination = Destination::of(file);
+    destination
+        .check()
+        .and_then(|()| destination.write(format!("{list:#}\n").as_bytes()))
         .map_err(|error| format!("--json: cannot write {}: {error}", file.display()))
 }
