@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::oracle::json_equal;
 use crate::oracle::pattern::short;
@@ -113,10 +113,10 @@ fn check_version(
     // Other nodes will relay this version, so only the first node that sends it is reported.
     versions.push(entry.clone());
     Some(if is_writer {
-        let expected = format!("a new timestamp for each write of {key:?}");
+        let expected = format!("a new timestamp for each write of {key}", key = json!(key));
         Violation::new("MGP1-STO-008", expected, format!("{original} and {altered}"))
     } else {
-        let expected = format!("{key:?} as its writer sent it: {original}");
+        let expected = format!("{key} as its writer sent it: {original}", key = json!(key));
         let actual = format!("{altered}, from this node or one before it");
         Violation::new("MGP1-JSN-014", expected, actual)
     })
@@ -150,6 +150,7 @@ fn check_order(
         return None;
     }
 
-    let expected = format!("{key:?} not older than before: {}", short(&before.to_value()));
+    let expected =
+        format!("{key} not older than before: {}", short(&before.to_value()), key = json!(key));
     Some(Violation::new("MGP1-STO-006", expected, short(&entry.to_value())))
 }

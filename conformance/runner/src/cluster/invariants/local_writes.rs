@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use serde_json::json;
+
 use super::history::{Accepted, NodeRun, Snapshot, read_store, store_of};
 use super::{CheckResult, Invariant, InvariantChecker, describe};
 use crate::cluster::{Cluster, Write};
@@ -102,15 +104,18 @@ impl InvariantChecker<'_> {
     ) -> CheckResult {
         let id = &wanted.source_node;
         if wanted.deleted && old.is_none_or(|old| old.deleted) {
-            let actual = format!("{id} accepted the deletion of {key:?}, which does not exist");
+            let actual = format!(
+                "{id} accepted the deletion of {key}, which does not exist",
+                key = json!(key)
+            );
             return CheckResult::Violated("MGP1-STO-009", actual);
         }
 
         if !new.is_some_and(|new| same_content(new, wanted) && new.source_node == *id) {
             let (requirement, what) = if wanted.deleted {
-                ("MGP1-STO-009", format!("the deletion of {key:?}"))
+                ("MGP1-STO-009", format!("the deletion of {key}", key = json!(key)))
             } else {
-                ("MGP1-STO-008", format!("the value {} for {key:?}", wanted.value))
+                ("MGP1-STO-008", format!("the value {} for {key}", wanted.value, key = json!(key)))
             };
             let actual = format!("{id} accepted {what}, but holds {}", describe(key, new));
             return CheckResult::Violated(requirement, actual);
@@ -160,6 +165,6 @@ fn check_refusal(
     let (requirement, what) =
         if wanted.deleted { ("MGP1-STO-009", "deletion") } else { ("MGP1-STO-005", "write") };
     let id = &wanted.source_node;
-    let actual = format!("{id} refused a valid {what} of {key:?} with {reason}");
+    let actual = format!("{id} refused a valid {what} of {key} with {reason}", key = json!(key));
     CheckResult::Violated(requirement, actual)
 }

@@ -43,6 +43,8 @@ use std::fmt;
 
 use simulation::time::Micros;
 
+use serde_json::json;
+
 use self::history::{ClusterHistory, Loss, NodeRun, Snapshot, read_store, store_of};
 use self::leases::LeaseWatch;
 use super::{Cluster, DepartedNode, Scenario};
@@ -389,5 +391,8 @@ enum Dispute {
 
 /// Describes the entry of a key in a message.
 fn describe(key: &str, entry: Option<&Entry>) -> String {
-    entry.map_or_else(|| format!("no entry for {key:?}"), |entry| entry.canonical(key))
+    entry.map_or_else(
+        || format!("no entry for {key}", key = json!(key)),
+        |entry| entry.canonical(key),
+    )
 }

@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
+use serde_json::json;
+
 use super::ObservedMessage;
 use super::rule::Rules;
 use crate::observe::ObservedViolation;
@@ -82,8 +84,10 @@ impl Broadcasts {
 
             // The broadcast may precede this message, so the capture must have begun early enough.
             if is_new && first + interval < timestamp.min(now) {
-                let expected =
-                    format!("a broadcast of the new entry {key:?}: a GOSSIP without a pingId");
+                let expected = format!(
+                    "a broadcast of the new entry {key}: a GOSSIP without a pingId",
+                    key = json!(key)
+                );
                 let actual = "only probes and answers have it";
                 let failure = message.failure("MGP1-DIS-003", expected, actual);
                 let is_broadcast = message.is_broadcast();
@@ -112,7 +116,8 @@ impl Broadcasts {
         let is_late = now.saturating_sub(timestamp) > MAX_DELAY_MS;
         if before + 1 == timestamp || !is_late {
             rules.entry("timestamps").or_default().count(!is_late, || {
-                let expected = format!("the time of the write of {key:?}, about {now}");
+                let expected =
+                    format!("the time of the write of {key}, about {now}", key = json!(key));
                 let actual = format!("{timestamp}, that of the entry before plus one");
                 message.failure("MGP1-STO-008", expected, actual)
             });

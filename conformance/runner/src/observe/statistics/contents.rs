@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::rule::Rules;
 use super::{ObservedMessage, Settings};
@@ -171,7 +171,7 @@ impl Contents {
                 (false, _) => ("entries in answers", "MGP1-LIV-002"),
             };
             rules.entry(name).or_default().count(has_one, || {
-                let expected = format!("the entry {key:?}, written {age} ms ago");
+                let expected = format!("the entry {key}, written {age} ms ago", key = json!(key));
                 message.failure(requirement, expected, "none")
             });
         }

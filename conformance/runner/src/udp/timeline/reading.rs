@@ -441,8 +441,10 @@ impl Subject {
             Self::Member(address) => format!("the member {address}"),
             Self::MemberCount => "the number of members".to_owned(),
             Self::EntryCount => "the number of entries and tombstones".to_owned(),
-            Self::StoredEntry(key) => format!("the stored entry {key:?}"),
-            Self::VisibleEntry(key) => format!("the entry {key:?} that readers see"),
+            Self::StoredEntry(key) => format!("the stored entry {key}", key = json!(key)),
+            Self::VisibleEntry(key) => {
+                format!("the entry {key} that readers see", key = json!(key))
+            }
         }
     }
 }

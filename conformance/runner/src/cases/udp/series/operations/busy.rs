@@ -313,7 +313,11 @@ impl<'a> BusyNode<'a> {
             self.run.store.merge(key, sent);
             let evicted = self.run.store.evict(limits);
 
-            self.steps.push(format!("{sent} for {key:?} in {}", operation.carrier.description()));
+            self.steps.push(format!(
+                "{sent} for {key} in {}",
+                operation.carrier.description(),
+                key = json!(key)
+            ));
             let datagram = self.run.senders.deliver(self.run.harness, &operation)?;
             if self.run.store.get(key) == before.as_ref() {
                 self.run.senders.member.wait_until_handled();
@@ -351,10 +355,13 @@ impl<'a> BusyNode<'a> {
             copies_sent += 1;
         }
 
-        expect(requirement, format!("{} for the key {key:?}", describe(wanted.as_ref())))
-            .showing(&self.run.origins.get(key))
-            .showing(&response)
-            .that(is_right(&response), describe(response.entry(key)))?;
+        expect(
+            requirement,
+            format!("{} for the key {key}", describe(wanted.as_ref()), key = json!(key)),
+        )
+        .showing(&self.run.origins.get(key))
+        .showing(&response)
+        .that(is_right(&response), describe(response.entry(key)))?;
         self.run.check_lease(key, &response)
     }
 
@@ -514,9 +521,12 @@ impl<'a> BusyNode<'a> {
         let wanted = json!(self.run.store.get(key).map(Entry::to_value));
         let is_relayed =
             harness.wait_until(|| Ok(self.peers().any(|peer| has_got(peer, key, &wanted))))?;
-        expect("MGP1-DIS-003", format!("a broadcast of the new entry {wanted} for {key:?}"))
-            .showing(&self.run.origins.get(key))
-            .that(is_relayed, "no member has got a broadcast with exactly that entry")?;
+        expect(
+            "MGP1-DIS-003",
+            format!("a broadcast of the new entry {wanted} for {key}", key = json!(key)),
+        )
+        .showing(&self.run.origins.get(key))
+        .that(is_relayed, "no member has got a broadcast with exactly that entry")?;
 
         for peer in self.neighbors() {
             if harness.wait_briefly(|| has_got(peer, key, &wanted)) {

@@ -168,7 +168,8 @@ impl<'a> Run<'a> {
 
         let reason = format!(
             "the case failed, possibly only because the node writes keys of its own; for a \
-             real result, turn off its writes of {key:?}"
+             real result, turn off its writes of {key}",
+            key = json!(key)
         );
         CaseError::skipped_despite(violation, &reason)
     }
@@ -247,9 +248,10 @@ impl<'a> Run<'a> {
 
         let wanted = wanted.map(Entry::to_value);
         let expected = format!(
-            "{} for the key {key:?} after {sent} arrived in {}",
+            "{} for the key {key} after {sent} arrived in {}",
             describe(wanted.as_ref()),
-            carrier.description()
+            carrier.description(),
+            key = json!(key)
         );
         expect(requirement, expected)
             .showing(&self.origins.get(key))
@@ -314,10 +316,13 @@ impl<'a> Run<'a> {
         let requirement = if has_ignored_tombstone { tombstone_rule } else { requirement };
 
         let kept = Vec::from_iter(self.store.entries().keys());
-        expect(requirement, format!("a full store to drop {key:?} and keep {kept:?}"))
-            .showing(datagram)
-            .showing(&response)
-            .that(is_dropped, describe(held))
+        expect(
+            requirement,
+            format!("a full store to drop {key} and keep {kept:?}", key = json!(key)),
+        )
+        .showing(datagram)
+        .showing(&response)
+        .that(is_dropped, describe(held))
     }
 
     /// Checks that the node has hashed the canonical form of an entry, if a peer can see that.
@@ -384,10 +389,13 @@ impl<'a> Run<'a> {
 
         for (key, held) in self.store.entries() {
             let is_held = response.entry(key).is_some() || more.contains(&held.path[..1]);
-            expect(limit_requirement(Some(&held.entry)), format!("a full store to keep {key:?}"))
-                .showing(&self.origins.get(key))
-                .showing(&response)
-                .that(is_held, "no entry")?;
+            expect(
+                limit_requirement(Some(&held.entry)),
+                format!("a full store to keep {key}", key = json!(key)),
+            )
+            .showing(&self.origins.get(key))
+            .showing(&response)
+            .that(is_held, "no entry")?;
         }
         Ok(())
     }
@@ -398,10 +406,13 @@ impl<'a> Run<'a> {
             let wanted = stored.entry.to_value();
             let response = self.fetch_key(key)?;
             let held = response.entry(key);
-            expect("MGP1-STO-006", format!("the key {key:?} to keep the entry {wanted}"))
-                .showing(&self.origins.get(key))
-                .showing(&response)
-                .that(held.is_some_and(|held| json_equal(held, &wanted)), describe(held))?;
+            expect(
+                "MGP1-STO-006",
+                format!("the key {key} to keep the entry {wanted}", key = json!(key)),
+            )
+            .showing(&self.origins.get(key))
+            .showing(&response)
+            .that(held.is_some_and(|held| json_equal(held, &wanted)), describe(held))?;
         }
         Ok(())
     }

@@ -41,7 +41,7 @@ impl<'t, D> SentVector<'t, D> {
     ) -> Result<(), CaseError> {
         let held = json!(held);
         let wanted = json!(wanted);
-        self.expect(&format!("for the key {key:?} the entry {wanted}"))
+        self.expect(&format!("for the key {key} the entry {wanted}", key = json!(key)))
             .that(json_equal(&held, &wanted), held.to_string())
     }
 
