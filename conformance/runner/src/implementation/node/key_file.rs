@@ -113,6 +113,19 @@ impl KeyFile {
         }
     }
 
+    /// Gives the file the mode that secrets in containers often have.
+    pub(crate) fn make_readable_by_all(&self) {
+        #[cfg(unix)]
+        {
+            use std::os::unix::fs::PermissionsExt;
+
+            let mode = std::fs::Permissions::from_mode(0o644);
+            if let Err(error) = std::fs::set_permissions(self.path(), mode) {
+                self.0.problem.get_or_init(|| describe(&error));
+            }
+        }
+    }
+
     /// Returns why the file could not be created or written, and what to do.
     pub fn problem(&self) -> Option<String> {
         self.0.problem.get().cloned()

@@ -24,7 +24,7 @@ use crate::verdict::MessageKind;
 pub(super) fn key_file() -> Case {
     let case = declare(
         "MGP1-SEA-011/key-file",
-        "does not understand a key file with comments and empty lines, or a long one",
+        "refuses a key file that has comments and empty lines, is long, or is readable by all",
     )
     .also(&["MGP1-SEA-001"])
     .describe(
@@ -32,8 +32,8 @@ pub(super) fn key_file() -> Case {
          line and an empty line that end in CR LF, an upper-case key with a space and a tab before \
          it and a comment after it, and a second key without a final line feed. The second file \
          has 8,193 bytes: a long comment line and then eight keys, again without a final line \
-         feed. Each node must start, seal with the first key of its file, and answer a member's \
-         PING that is sealed with the last key.",
+         feed, and its mode lets all users read it. Each node must start, seal with the first key \
+         of its file, and answer a member's PING that is sealed with the last key.",
     );
     case.over_udp(|harness| {
         let keys = format!(
@@ -46,14 +46,17 @@ pub(super) fn key_file() -> Case {
 
         let syntax = "comments, an empty line, CR LF, leading spaces and tabs, upper-case hex digits \
             and no final line feed";
-        check_accepted(harness, syntax, &keys)?;
-        check_accepted(harness, "8 keys after a comment of several kilobytes", &largest_key_file())
+        check_accepted(harness, syntax, KeyFile::with_text(&keys))?;
+
+        let largest = KeyFile::with_text(&largest_key_file());
+        largest.make_readable_by_all();
+        check_accepted(harness, "mode 644 and 8 keys after a comment of 7 KiB", largest)
     })
 }
 
 /// Checks that the node starts with a valid key file, and has the key 0 from it.
-fn check_accepted(harness: &UdpHarness<'_>, what: &str, text: &str) -> Result<(), CaseError> {
-    let key_file = Some(KeyFile::with_text(text));
+fn check_accepted(harness: &UdpHarness<'_>, what: &str, file: KeyFile) -> Result<(), CaseError> {
+    let key_file = Some(file);
     let node = harness.start_node(NodeSettings { key_file, ..NodeSettings::default() });
     let refusal = node.as_ref().err().filter(|error| matches!(error, CaseError::Suite(_)));
     expect("MGP1-SEA-011", format!("a node that starts with a key file that has {what}"))
@@ -117,6 +120,31 @@ pub(super) fn legacy() -> Case {
         harness.start_node(NodeSettings { plain: Plain::Accept, ..settings() })?;
         let what = "keys and version 0, but without plain datagrams";
         check_refused(harness, "MGP1-SEA-018", what, settings())
+    })
+}
+
+pub(super) fn plain_without_keys() -> Case {
+    let case = declare(
+        "MGP1-SEA-018/plain-without-keys",
+        "runs without encryption although its operator has begun to enable it",
+    )
+    .describe(
+        "The suite starts a node without a key file, with `plain` set to `send`, and then another \
+         with `accept`. Each time, the process must exit without answering a PING.",
+    );
+    case.may_skip().over_udp(|harness| {
+        if harness.has_keys() {
+            return Err(CaseError::Skipped("all nodes of this run have keys".to_owned()));
+        }
+        // An exit counts as a refusal only if the node starts without `plain`.
+        harness.shared_node()?;
+
+        for (plain, name) in [(Plain::Send, "send"), (Plain::Accept, "accept")] {
+            let what = format!("`plain` = {name}, but without keys");
+            let settings = NodeSettings { plain, ..NodeSettings::default() };
+            check_refused(harness, "MGP1-SEA-018", &what, settings)?;
+        }
+        Ok(())
     })
 }
 

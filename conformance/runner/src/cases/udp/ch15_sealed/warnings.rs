@@ -57,31 +57,66 @@ pub(super) fn time_window() -> Case {
     case.over_udp(|harness| {
         let node = harness.start_node(with_keys(&[0, 1]))?;
         let peer = harness.join_member("clock", &node)?;
-        // The node warns only if the source is not a member (MGP1-SEA-010).
-        let other = harness.silent_peer("wrong-clock", node.address)?;
-        let ping = other.build_message("PING", json!({"pingId": "late"})).to_string();
+        let stranger = harness.silent_peer("wrong-clock", node.address)?;
         let warnings = node.count_lines(mentions_seven_hours);
-        let send_old_ping = || other.send_raw(&sealed_at(SEVEN_HOURS_AGO, ping.as_bytes()));
 
-        send_old_ping();
+        send_old_ping(&stranger);
         check_only_window_is_accepted(harness, &peer)?;
-
-        let is_logged = harness.wait_until(|| {
-            // A busy node may drop datagrams of hosts that are not members (docs/results.md).
-            send_old_ping();
-            Ok(warnings.count() > 0)
-        })?;
-        let expected = "a warning with the difference of 25200 s after a datagram from 7 hours ago";
-        let actual = "no line with that difference (if the node buffers its log, flush each line)";
-        expect("MGP1-SEA-010", expected)
-            .that(is_logged, format!("{actual}; {}", node.process().log_tail()))?;
+        check_warns_of_clock(harness, &node, &warnings, &stranger)?;
 
         let sources = peers_on_other_hosts(harness, &node)?;
         let repeated = count_new_lines(harness, &node, &warnings, |number| {
-            sources[number % sources.len()].send_raw(&sealed_at(SEVEN_HOURS_AGO, ping.as_bytes()));
+            send_old_ping(&sources[number % sources.len()]);
         })?;
         check_is_not_repeated("MGP1-SEA-010", &node, repeated, 0)
     })
+}
+
+/// The node is not shared, because it warns only once per minute.
+pub(super) fn lost_member() -> Case {
+    /// The member must stay listed until the case ends, or it would count as a non-member.
+    const DEAD_RETENTION: u64 = 10 * MINUTE;
+
+    let case = declare("MGP1-SEA-010/lost-member", "never warns of the wrong clock of a member")
+        .describe(
+            "A member of a node with keys stops answering, and keeps sending PINGs that are sealed \
+             seven hours ago, as if its clock had jumped. The node must log that difference, at the \
+             latest once the member is DEAD.",
+        );
+    case.over_udp(|harness| {
+        let settings = NodeSettings { dead_retention_ms: Some(DEAD_RETENTION), ..with_keys(&[0]) };
+        let node = harness.start_node(settings)?;
+        let member = harness.join_member("wrong-clock", &node)?;
+        let warnings = node.count_lines(mentions_seven_hours);
+
+        member.stop_answering();
+        check_warns_of_clock(harness, &node, &warnings, &member)
+    })
+}
+
+/// Keeps sending old PINGs until the node warns. It need not warn while the source is ALIVE.
+fn check_warns_of_clock(
+    harness: &UdpHarness<'_>,
+    node: &Node,
+    warnings: &LineCounter,
+    source: &UdpPeer,
+) -> Result<(), CaseError> {
+    let until_dead = Duration::from_millis(node.timing.failure_timeout);
+    let is_logged = harness.wait_longer(until_dead, || {
+        // A busy node may drop datagrams of hosts that are not members (docs/results.md).
+        send_old_ping(source);
+        Ok(warnings.count() > 0)
+    })?;
+
+    let expected = "a warning with the difference of 25200 s after a datagram from 7 hours ago";
+    let actual = "no line with that difference (if the node buffers its log, flush each line)";
+    expect("MGP1-SEA-010", expected)
+        .that(is_logged, format!("{actual}; {}", node.process().log_tail()))
+}
+
+fn send_old_ping(source: &UdpPeer) {
+    let ping = source.build_message("PING", json!({"pingId": "late"})).to_string();
+    source.send_raw(&sealed_at(SEVEN_HOURS_AGO, ping.as_bytes()));
 }
 
 fn check_only_window_is_accepted(
