@@ -19,19 +19,33 @@ pub(super) fn run(input: impl BufRead, mut output: impl Write, legacy: bool) -> 
                 writeln!(output, "{}", json!({"error": error}))?;
             }
         }
+        // A caller may wait for this result before it writes the next line.
+        output.flush()?;
     }
-    output.flush()
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
-    #[test]
-    fn every_line_gets_one_answer() {
-        let mut out = Vec::new();
-        let legacy = false;
-        super::run(&b"\nxyz\r\n7B\n20"[..], &mut out, legacy).unwrap();
+    use std::io::{BufReader, BufWriter, ErrorKind, Read};
 
-        let out = String::from_utf8(out).unwrap();
+    /// An input that has no further line yet.
+    struct Pending;
+
+    impl Read for Pending {
+        fn read(&mut self, _: &mut [u8]) -> std::io::Result<usize> {
+            Err(ErrorKind::WouldBlock.into())
+        }
+    }
+
+    #[test]
+    fn every_line_gets_one_answer_before_the_next_line_is_read() {
+        let input = BufReader::new(b"\nxyz\r\n7B\n20\n".chain(Pending));
+        let mut output = BufWriter::new(Vec::new());
+        let legacy = false;
+        super::run(input, &mut output, legacy).unwrap_err();
+
+        let out = String::from_utf8(output.get_ref().clone()).unwrap();
         let lines: Vec<_> = out.lines().collect();
         assert_eq!(lines[0], r#"{"reason":"size.empty","verdict":"rejected"}"#);
         assert!(lines[1].contains("line 2 is not hexadecimal"), "{}", lines[1]);
