@@ -15,7 +15,7 @@ use super::times;
 use crate::cases::glob::matches;
 use crate::exit_status::Conclusion;
 use crate::implementation::DEFAULT_SEED;
-use crate::implementation::build::{checkout, choose_checkout};
+use crate::implementation::build::{choose_checkout, expects_checkout};
 use crate::implementation::command::process_group::unless_interrupted;
 use crate::implementation::reference::Reference;
 use crate::implementation::{Implementation, absent, built_in};
@@ -214,7 +214,7 @@ impl Interop {
     fn has_default_references(&self, selected: &[Selected]) -> bool {
         let is_chosen = |node: &Selected| node.is_chosen && node.implementation.reference.is_some();
         let has_chosen = self.implementations.names_any() && selected.iter().any(is_chosen);
-        checkout().is_ok() && self.nodes.is_empty() && !has_chosen
+        expects_checkout() && self.nodes.is_empty() && !has_chosen
     }
 
     /// Adds the reference nodes that the checkout lacks, and says how to test without all those
@@ -357,7 +357,7 @@ fn with_reference_nodes(nodes: &NodeOptions) -> Result<Vec<Selected>, String> {
         // An installed suite contains only the Rust node.
         let exists = |node: &Implementation| {
             node.reference
-                .is_some_and(|reference| reference == Reference::Rust || checkout().is_ok())
+                .is_some_and(|reference| reference == Reference::Rust || expects_checkout())
         };
         for implementation in built_in().into_iter().filter(exists) {
             selected.push(Selected { implementation, is_chosen: false });

@@ -73,13 +73,19 @@ pub fn chosen_checkout() -> Option<&'static Path> {
 /// # Errors
 /// [`BuildError::NoCheckout`] for an installed suite.
 pub fn checkout() -> Result<PathBuf, BuildError> {
-    let variable = std::env::var_os(CHECKOUT_VARIABLE).filter(|root| !root.is_empty());
-    let root = match chosen_checkout().map(Path::to_owned).or(variable.map(PathBuf::from)) {
-        Some(root) => root,
-        None => cargo::workspace().ok_or(BuildError::NoCheckout)?,
-    };
+    let root = named_checkout().or_else(cargo::workspace).ok_or(BuildError::NoCheckout)?;
     let root = root.canonicalize().ok().filter(|root| root.join("java-node/pom.xml").is_file());
     root.ok_or(BuildError::NoCheckout)
+}
+
+/// Returns whether the suite has a checkout, or should have one because the user has named it.
+pub(crate) fn expects_checkout() -> bool {
+    named_checkout().is_some() || checkout().is_ok()
+}
+
+fn named_checkout() -> Option<PathBuf> {
+    let variable = std::env::var_os(CHECKOUT_VARIABLE).filter(|root| !root.is_empty());
+    chosen_checkout().map(Path::to_owned).or(variable.map(PathBuf::from))
 }
 
 /// Keeps other processes from building in `directory` until the returned file is dropped.
