@@ -38,9 +38,9 @@ class RequestError(Exception):
         self.code = code
 
 
-def serve(requests: BinaryIO, responses: BinaryIO) -> None:
+def serve(requests: BinaryIO, responses: BinaryIO, adapter: Adapter | None = None) -> None:
     """Responds until the requests end. Nothing else may be written to `responses`."""
-    adapter = Adapter()
+    adapter = adapter or Adapter()
     for line in requests:
         try:
             request = json.loads(line)
@@ -56,6 +56,7 @@ class Adapter:
     """The operations, and the nodes that `create` made."""
 
     def __init__(self) -> None:
+        self.operations = dict(_OPERATIONS)
         self._machines: dict[str, Machine] = {}
 
     def respond(self, request: Any) -> Object:
@@ -65,7 +66,7 @@ class Adapter:
 
         number = request.get("id")
         try:
-            operation = _OPERATIONS.get(_member(request, "op", str))
+            operation = self.operations.get(_member(request, "op", str))
             if operation is None:
                 raise RequestError("unknown-op", f"no operation {request['op']}")
             result = operation(self, request)
@@ -92,10 +93,15 @@ class Adapter:
         if handle in self._machines:
             raise RequestError("bad-request", f"there is a node {handle} already")
 
+        machine = Machine(self.configure(config), now, Random(_member(config, "randomSeed", int)), _restore(config))
+        self._machines[handle] = machine
+        return self.effects(machine)
+
+    def configure(self, config: Object) -> Config:
         seeds = _member(config, "seeds", list, [])
         if not all(map(is_address, seeds)):
             raise RequestError("bad-request", f"`seeds` must be addresses, not {seeds}")
-        options = Config(
+        return Config(
             _member(config, "nodeId", str),
             address_of(_member(config, "host", str), _member(config, "port", int)),
             cluster=_member(config, "cluster", str, ""),
@@ -106,10 +112,6 @@ class Adapter:
             keyring=_keyring(config),
             parameters=Parameters(**{_FIELD[name]: config[name] for name in config if name in _FIELD}),
         )
-        machine = Machine(options, now, Random(_member(config, "randomSeed", int)), _restore(config))
-        self._machines[handle] = machine
-
-        return _effects(machine)
 
     def destroy(self, request: Object) -> Object:
         self.machine(request)
@@ -125,12 +127,16 @@ class Adapter:
     def datagram(self, request: Object) -> Object:
         machine = self.machine(request)
         outcome = machine.receive(_now(request), _address(request, "from"), _datagram(request))
-        return {**_effects(machine), "outcome": verdict(*outcome)}
+        return {**self.effects(machine), "outcome": verdict(*outcome)}
 
     def call(self, request: Object, action: Callable[[Machine, Now], None]) -> Object:
         machine = self.machine(request)
         action(machine, _now(request))
-        return _effects(machine)
+        return self.effects(machine)
+
+    def effects(self, machine: Machine) -> Object:
+        sent, events = machine.take_effects()
+        return describe_effects(machine, sent, events)
 
 
 def _hello(_adapter: Adapter, _request: Object) -> Object:
@@ -275,8 +281,7 @@ def _datagram(request: Object) -> bytes:
         raise RequestError("bad-request", f"`datagram`: {why}") from None
 
 
-def _effects(machine: Machine) -> Object:
-    sent, events = machine.take_effects()
+def describe_effects(machine: Machine, sent: list[tuple[str, bytes]], events: list[Event]) -> Object:
     return {
         "sent": [{"to": to, "datagram": datagram.hex()} for to, datagram in sent],
         "events": [_event(event) for event in events if not isinstance(event, SeedsSilent)],
@@ -319,8 +324,12 @@ def _state(machine: Machine) -> Object:
     }
 
 
-if __name__ == "__main__":
+def main(adapter: Adapter) -> None:
     # Only responses may reach the suite: everything else that prints goes to standard error.
     output = os.fdopen(os.dup(sys.stdout.fileno()), "wb")
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
-    serve(sys.stdin.buffer, output)
+    serve(sys.stdin.buffer, output, adapter)
+
+
+if __name__ == "__main__":
+    main(Adapter())

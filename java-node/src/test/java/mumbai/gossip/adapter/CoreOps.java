@@ -25,8 +25,11 @@ final class CoreOps {
 
     private final Map<String, Node> nodes = new ConcurrentHashMap<>();
 
-    /** {@code keyring} is null for a machine without keys. */
-    private record Node(Machine machine, Keyring keyring) {}
+    /**
+     * @param keyring null for a machine without keys
+     * @param isPrivate whether the machine's effects include the reports of {@link PrivateOps}
+     */
+    private record Node(Machine machine, Keyring keyring, boolean isPrivate) {}
 
     /** The result, or null if {@code core} does not have this operation. */
     ObjectNode handle(String op, Request request) throws AdapterException {
@@ -40,9 +43,15 @@ final class CoreOps {
                 }
             }
             case "datagram", "tick", "set", "delete", "stop", "leave" -> {
-                Machine machine = node(request).machine();
-                synchronized (machine) {
-                    yield step(op, machine, request);
+                Node node = node(request);
+                synchronized (node.machine()) {
+                    yield step(op, node, request);
+                }
+            }
+            case "private" -> {
+                Node node = node(request);
+                synchronized (node.machine()) {
+                    yield callPrivately(node, request);
                 }
             }
             case "get", "state", "digest", "save" -> {
@@ -62,11 +71,33 @@ final class CoreOps {
         machine.inheritRegistrations(settings.lease());
 
         String handle = request.text("node");
-        Node existing = nodes.putIfAbsent(handle, new Node(machine, config.keyring()));
+        Node node = new Node(machine, config.keyring(), settings.flag("private"));
+        Node existing = nodes.putIfAbsent(handle, node);
         if (existing != null) {
             throw AdapterException.badRequest("node " + handle + " exists already");
         }
-        return effects(machine);
+        return effects(node);
+    }
+
+    private ObjectNode callPrivately(Node node, Request request) throws AdapterException {
+        Machine machine = node.machine();
+        Now now = request.now();
+        switch (request.text("call")) {
+            case "status" -> {
+                return PrivateOps.status(machine);
+            }
+            case "checkClock" -> {
+                return PrivateOps.checkClock(machine, request);
+            }
+            case "stop" -> PrivateOps.stop(machine, request);
+            case "setSeeds" -> machine.setSeeds(now, request.seeds(), !request.flag("awaitsMore"));
+            case "expectSeed" -> machine.expectSeed(now);
+            case "renew" -> machine.renewRegistrations(now);
+            case "inherit" ->
+                machine.inheritWrites(node(request.object("previous")).machine());
+            default -> throw AdapterException.badRequest("unknown call " + request.text("call"));
+        }
+        return effects(node);
     }
 
     private ObjectNode destroy(Request request) throws AdapterException {
@@ -94,17 +125,18 @@ final class CoreOps {
         } catch (IllegalArgumentException e) {
             throw AdapterException.badRequest(e.getMessage());
         }
-        return effects(node.machine());
+        return effects(node);
     }
 
     /** Runs an operation that can change a machine, and returns its effects or its refusal. */
-    private static ObjectNode step(String op, Machine machine, Request request) throws AdapterException {
+    private static ObjectNode step(String op, Node node, Request request) throws AdapterException {
+        Machine machine = node.machine();
         Now now = request.now();
         try {
             switch (op) {
                 case "datagram" -> {
                     Outcome outcome = machine.receive(now, address(request), request.hex("datagram"));
-                    return effects(machine).set("outcome", outcome(outcome));
+                    return effects(node).set("outcome", outcome(outcome));
                 }
                 case "tick" -> machine.tick(now);
                 case "set" -> machine.write(now, request.text("key"), request.any("value"), request.flag("registered"));
@@ -116,7 +148,7 @@ final class CoreOps {
                 case "leave" -> machine.leave(now);
                 default -> throw new IllegalArgumentException(op);
             }
-            return effects(machine);
+            return effects(node);
         } catch (RefusedException e) {
             return JsonNodeFactory.instance
                     .objectNode()
@@ -158,7 +190,8 @@ final class CoreOps {
         return address;
     }
 
-    private static ObjectNode effects(Machine machine) {
+    private static ObjectNode effects(Node node) {
+        Machine machine = node.machine();
         Effects effects = machine.takeEffects();
         ObjectNode result = JsonNodeFactory.instance.objectNode();
 
@@ -176,6 +209,9 @@ final class CoreOps {
             }
         }
 
+        if (node.isPrivate()) {
+            result.set("reports", PrivateOps.reports(effects.events()));
+        }
         return result.put("wake", machine.wake()).put("unsent", machine.hasUnsentEntries());
     }
 

@@ -192,7 +192,7 @@ record Request(ObjectNode json) {
                     address,
                     json.hasNonNull("cluster") ? text("cluster") : "",
                     metadata(),
-                    seeds(),
+                    flag("awaitsSeeds") ? null : seeds(),
                     flag("legacy"),
                     keyring(),
                     integer("randomSeed"),

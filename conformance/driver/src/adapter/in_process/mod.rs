@@ -1,5 +1,7 @@
 //! The Rust node in this process: the operations of `conformance/ADAPTER.md` as calls of its crate.
 
+mod private;
+
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -22,9 +24,15 @@ const MAX_INTEGER: u64 = (1 << 53) - 1;
 /// The nodes of one adapter, by the names that the suite gives them.
 #[derive(Default)]
 pub struct RustInProcess {
-    nodes: BTreeMap<String, Machine>,
-    /// The lease of each node that has one, in milliseconds.
-    leases: BTreeMap<String, u64>,
+    nodes: BTreeMap<String, Node>,
+}
+
+struct Node {
+    machine: Machine,
+    /// In milliseconds, or 0 for a node without a lease.
+    lease: u64,
+    /// Whether its effects include the private reports.
+    is_private: bool,
 }
 
 /// A request of the adapter protocol, without its `id`.
@@ -110,6 +118,13 @@ enum Request {
     Destroy {
         node: String,
     },
+    Private {
+        node: String,
+        #[serde(with = "Clocks")]
+        now: Now,
+        #[serde(flatten)]
+        call: private::Call,
+    },
     #[serde(other)]
     Unknown,
 }
@@ -148,6 +163,10 @@ struct NodeConfig {
     #[serde(default)]
     lease: u64,
     saved: Option<Box<Saved>>,
+    #[serde(default)]
+    private: bool,
+    #[serde(default)]
+    awaits_seeds: bool,
     #[serde(flatten)]
     parameters: BTreeMap<String, u64>,
 }
@@ -204,90 +223,117 @@ impl RustInProcess {
             Request::Encode { message, seal } => encode(&message, &seal)?,
             Request::Create { node, now, config } => self.create(node, now, &config)?,
             Request::Datagram { node, now, from, datagram } => {
-                let machine = self.node(&node)?;
-                let outcome = match machine.receive(now, from, &datagram) {
+                let node = self.node(&node)?;
+                let outcome = match node.machine.receive(now, from, &datagram) {
                     Ok(items) => json!({"verdict": "accepted", "skipped": skipped(&items)}),
                     Err(reason) => json!({"verdict": "rejected", "reason": reason.code()}),
                 };
-                let mut answer = effects(machine);
+                let mut answer = node.effects();
                 answer["outcome"] = outcome;
                 answer
             }
-            Request::Tick { node, now } => {
-                let machine = self.node(&node)?;
-                machine.tick(now);
-                effects(machine)
-            }
+            Request::Tick { node, now } => self.node(&node)?.step(|machine| machine.tick(now)),
             Request::Set { node, now, key, value, registered } => {
-                let lease = self.leases.get(&node).copied();
-                let machine = self.node(&node)?;
-                let result = match lease {
-                    Some(lease) if registered => machine.register_leased(now, &key, &value, lease),
-                    None if registered => machine.register(now, &key, &value),
-                    _ => machine.set(now, &key, &value),
+                let node = self.node(&node)?;
+                let result = match node.lease {
+                    _ if !registered => node.machine.set(now, &key, &value),
+                    0 => node.machine.register(now, &key, &value),
+                    lease => node.machine.register_leased(now, &key, &value, lease),
                 };
-                written(machine, result)
+                node.written(result)
             }
             Request::Delete { node, now, key } => {
-                let machine = self.node(&node)?;
-                let result = machine.delete(now, &key);
-                written(machine, result)
+                let node = self.node(&node)?;
+                let result = node.machine.delete(now, &key);
+                node.written(result)
             }
             Request::Get { node, key } => {
-                json!({"entry": self.node(&node)?.get(&key).map(|held| entry(held))})
+                json!({"entry": self.node(&node)?.machine.get(&key).map(|held| entry(held))})
             }
             Request::Keys { node, keys } => {
-                let machine = self.node(&node)?;
+                let node = self.node(&node)?;
                 let keyring = keys.parse::<Keyring>().map_err(bad_request)?;
-                machine.replace_keys(keyring).map_err(bad_request)?;
-                effects(machine)
+                node.machine.replace_keys(keyring).map_err(bad_request)?;
+                node.effects()
             }
-            Request::Stop { node, now } => {
-                let machine = self.node(&node)?;
+            Request::Stop { node, now } => self.node(&node)?.step(|machine| {
                 machine.end_registrations(now);
                 machine.confirm_entries(now);
-                effects(machine)
-            }
-            Request::Leave { node, now } => {
-                let machine = self.node(&node)?;
-                machine.leave(now);
-                effects(machine)
-            }
-            Request::State { node } => status(&self.node(&node)?.status()),
-            Request::Save { node } => json!({"saved": save(&self.node(&node)?.snapshot())}),
+            }),
+            Request::Leave { node, now } => self.node(&node)?.step(|machine| machine.leave(now)),
+            Request::State { node } => status(&self.node(&node)?.machine.status()),
+            Request::Save { node } => json!({"saved": save(&self.node(&node)?.machine.snapshot())}),
             Request::Digest { node, prefix } => {
-                let digest = self.node(&node)?.digest(&prefix);
+                let digest = self.node(&node)?.machine.digest(&prefix);
                 json!({"digest": digest.map(|digest| format!("{digest:016x}"))})
             }
             Request::Destroy { node } => {
                 self.node(&node)?;
                 self.nodes.remove(&node);
-                self.leases.remove(&node);
                 json!({})
             }
+            Request::Private { node, now, call } => call.answer(self.node(&node)?, now),
             Request::Unknown => {
                 return Err(("unknown-op", "there is no such operation".to_owned()));
             }
         })
     }
 
-    fn create(&mut self, node: String, now: Now, config: &NodeConfig) -> Result<Value, Refusal> {
+    fn create(&mut self, name: String, now: Now, config: &NodeConfig) -> Result<Value, Refusal> {
         let saved = config.saved.as_deref().map(restore).transpose()?;
         let mut machine = Machine::restart(config.build()?, now, config.random_seed, saved)
             .map_err(bad_request)?;
         if config.lease > 0 {
             machine.inherit_registrations(config.lease);
-            self.leases.insert(node.clone(), config.lease);
         }
 
-        let effects = effects(&mut machine);
-        self.nodes.insert(node, machine);
+        let mut node = Node { machine, lease: config.lease, is_private: config.private };
+        let effects = node.effects();
+        self.nodes.insert(name, node);
         Ok(effects)
     }
 
-    fn node(&mut self, name: &str) -> Result<&mut Machine, Refusal> {
+    fn node(&mut self, name: &str) -> Result<&mut Node, Refusal> {
         let node = self.nodes.get_mut(name);
         node.ok_or_else(|| ("unknown-node", format!("there is no node {name}")))
+    }
+}
+
+impl Node {
+    /// Calls the machine, and returns its effects.
+    fn step(&mut self, call: impl FnOnce(&mut Machine)) -> Value {
+        call(&mut self.machine);
+        self.effects()
+    }
+
+    /// The response to a write or a deletion.
+    fn written(&mut self, result: Result<(), Reason>) -> Value {
+        match result {
+            Ok(()) => self.effects(),
+            Err(reason) => json!({"refused": reason.code()}),
+        }
+    }
+
+    /// Takes what the node has sent and reported since the last call.
+    fn effects(&mut self) -> Value {
+        let effects = self.machine.take_effects();
+        let sent = effects.sent.iter().map(|sent| {
+            let to = sent.to.to_string();
+            json!({"to": to, "datagram": hex::encode(&sent.datagram)})
+        });
+
+        // `json!` would copy the lists.
+        let mut answer = Value::from_iter([
+            ("sent", sent.collect::<Value>()),
+            ("events", effects.events.iter().filter_map(event).collect()),
+            // A node that has left has no next tick.
+            ("wake", self.machine.wake().min(MAX_INTEGER).into()),
+            ("unsent", self.machine.has_unsent_entries().into()),
+        ]);
+        if self.is_private {
+            answer["reports"] = private::reports(&mut self.machine, &effects.events);
+        }
+        answer
     }
 }
 
@@ -305,6 +351,7 @@ impl NodeConfig {
         config.cluster.clone_from(&self.cluster);
         config.legacy = self.legacy;
         config.seeds.clone_from(&self.seeds);
+        config.awaits_seeds = self.awaits_seeds;
 
         if let Some(metadata) = &self.metadata {
             config.metadata = CanonicalJson::from_value(metadata).map_err(bad_request)?;
@@ -361,32 +408,6 @@ fn encode(message: &Value, seal: &Seal) -> Result<Value, Refusal> {
         Ok(datagram) => json!({"datagram": hex::encode(datagram)}),
         Err(_) => json!({"refused": "size.too-big"}),
     })
-}
-
-/// The response to a write or a deletion.
-fn written(machine: &mut Machine, result: Result<(), Reason>) -> Value {
-    match result {
-        Ok(()) => effects(machine),
-        Err(reason) => json!({"refused": reason.code()}),
-    }
-}
-
-/// Takes what the node has sent and reported since the last call.
-fn effects(machine: &mut Machine) -> Value {
-    let effects = machine.take_effects();
-    let sent = effects.sent.iter().map(|sent| {
-        let to = sent.to.to_string();
-        json!({"to": to, "datagram": hex::encode(&sent.datagram)})
-    });
-
-    // `json!` would copy the lists.
-    Value::from_iter([
-        ("sent", sent.collect::<Value>()),
-        ("events", effects.events.iter().filter_map(event).collect()),
-        // A node that has left has no next tick.
-        ("wake", machine.wake().min(MAX_INTEGER).into()),
-        ("unsent", machine.has_unsent_entries().into()),
-    ])
 }
 
 fn skipped(items: &[Skipped]) -> Value {

@@ -1,0 +1,74 @@
+package mumbai.gossip.adapter;
+
+import com.fasterxml.jackson.databind.node.ArrayNode;
+import com.fasterxml.jackson.databind.node.JsonNodeFactory;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.util.List;
+import mumbai.gossip.protocol.Event;
+import mumbai.gossip.protocol.Machine;
+import mumbai.gossip.protocol.Status;
+import mumbai.gossip.wire.Entry;
+import mumbai.gossip.wire.RefusedException;
+
+/** The private capability of the reference adapters (conformance/cluster-tests/README.md). The suite never uses it. */
+final class PrivateOps {
+    private PrivateOps() {}
+
+    static ObjectNode status(Machine machine) {
+        Status status = machine.status();
+        ObjectNode json = JsonNodeFactory.instance.objectNode();
+        json.put("synchronized", status.isSynchronized());
+        json.put("loaded", machine.isLoaded());
+        json.put("left", machine.hasLeft());
+        json.put("confirmed", machine.hasLeft() && machine.areEntriesConfirmed());
+        machine.lostWrites().forEach(json.putArray("lostWrites")::add);
+        status.acceptedByKey().forEach(json.putObject("acceptedByKey")::put);
+        return json;
+    }
+
+    static ObjectNode checkClock(Machine machine, Request request) throws AdapterException {
+        ObjectNode result = JsonNodeFactory.instance.objectNode();
+        if (request.json().hasNonNull("deletes") && machine.isOwnRegistration(request.text("deletes"))) {
+            return result;
+        }
+
+        try {
+            machine.checkClock(request.now());
+            return result;
+        } catch (RefusedException e) {
+            return result.put("refused", e.reason().code()).put("advice", e.explanation());
+        }
+    }
+
+    static void stop(Machine machine, Request request) throws AdapterException {
+        if (request.json().hasNonNull("timeout")) {
+            machine.stop(request.now(), request.integer("timeout"));
+        } else {
+            machine.stop(request.now(), Machine.MAX_DEFAULT_WAIT, /* needsProgress= */ true);
+        }
+    }
+
+    /** Returns the events that the adapter protocol does not show. */
+    static ArrayNode reports(List<Event> events) {
+        ArrayNode reports = JsonNodeFactory.instance.arrayNode();
+        for (Event event : events) {
+            switch (event) {
+                case Event.KeyChanged(String key, Entry before, Entry after) -> {
+                    ObjectNode change = add(reports, "changed").put("key", key);
+                    change.set("before", before == null ? null : before.value());
+                    change.set("after", after == null ? null : after.value());
+                }
+                case Event.SeedSilent(String address) ->
+                    add(reports, "seedsSilent").putArray("addresses").add(address);
+                case Event.NetworkWarning(String text) ->
+                    add(reports, "warning").put("text", text);
+                default -> {}
+            }
+        }
+        return reports;
+    }
+
+    private static ObjectNode add(ArrayNode reports, String event) {
+        return reports.addObject().put("event", event);
+    }
+}

@@ -1,0 +1,92 @@
+"""The adapter with the private capability (conformance/cluster-tests/README.md). The suite never uses it."""
+
+import support  # noqa: F401
+
+from adapter import Adapter, RequestError, describe_effects, main
+from mumbai_gossip._protocol.config import Config
+from mumbai_gossip._protocol.machine import Machine
+from mumbai_gossip._time import Now
+from mumbai_gossip._wire.json_text import Object
+from mumbai_gossip.errors import Refused
+from mumbai_gossip.events import EntryChanged, SeedsSilent
+
+
+class PrivateAdapter(Adapter):
+    """Treats every node as private."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.operations["private"] = _call
+        self.operations["datagram"] = _receive
+
+    def configure(self, config: Object) -> Config:
+        options = super().configure(config)
+        if config.get("awaitsSeeds"):
+            options.seeds = None
+        return options
+
+    def effects(self, machine: Machine) -> Object:
+        sent, events = machine.take_effects()
+        reports: list[Object] = [{"event": "warning", "text": text} for text in machine.take_warnings()]
+        for event in events:
+            match event:
+                case EntryChanged(key=key, before=before, after=after):
+                    reports.append({"event": "changed", "key": key, "before": before, "after": after})
+                case SeedsSilent(addresses=addresses):
+                    reports.append({"event": "seedsSilent", "addresses": addresses})
+        return {**describe_effects(machine, sent, events), "reports": reports}
+
+
+def _receive(adapter: Adapter, request: Object) -> Object:
+    """A library closes its socket when its node has left, but the machine would still merge entries."""
+    machine = adapter.machine(request)
+    return adapter.effects(machine) if machine.has_left else adapter.datagram(request)
+
+
+def _call(adapter: Adapter, request: Object) -> Object:
+    machine = adapter.machine(request)
+    now = Now(**request["now"])
+    match request["call"]:
+        case "status":
+            return _status(machine)
+        case "checkClock":
+            return _check_clock(machine, now, request.get("deletes"))
+        case "stop":
+            machine.stop(now, request.get("timeout"))
+        case "setSeeds":
+            machine.set_seeds(now, request["seeds"], is_complete=not request["awaitsMore"])
+        case "expectSeed":
+            machine.expect_seeds(now)
+        case "renew":
+            machine.renew_registrations(now)
+        case "inherit":
+            machine.inherit_writes(adapter.machine(request["previous"]))
+        case unknown:
+            raise RequestError("bad-request", f"no call {unknown}")
+    return adapter.effects(machine)
+
+
+def _status(machine: Machine) -> Object:
+    return {
+        "synchronized": machine.is_synchronized,
+        "loaded": machine.is_loaded,
+        "left": machine.has_left,
+        "confirmed": machine.is_stop_confirmed,
+        "lostWrites": machine.lost_writes(),
+        "acceptedByKey": machine.accepted_by_key,
+    }
+
+
+def _check_clock(machine: Machine, now: Now, deletes: str | None) -> Object:
+    if deletes is not None and machine.is_own_registration(deletes):
+        return {}
+
+    try:
+        machine.check_clock(now)
+    except Refused as why:
+        return {"refused": why.reason, "advice": why.advice}
+    return {}
+
+
+if __name__ == "__main__":
+    main(PrivateAdapter())
