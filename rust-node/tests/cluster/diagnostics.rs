@@ -1,7 +1,6 @@
 //! What a node can tell about faults that the protocol does not repair by itself.
 
-use mumbai_gossip::protocol::{Config, State};
-use serde_json::json;
+use mumbai_gossip::protocol::{State, WrongClock};
 
 use crate::network::{Network, host};
 
@@ -52,14 +51,9 @@ fn no_member_is_blamed_by_a_rack_that_cannot_send_or_just_after_it_heals() {
 }
 
 #[test]
-fn renewing_spreads_a_registration_that_was_made_before_joining() {
-    let mut net = Network::new(1);
-    net.join(1, "early");
-    net.call(host(1), |node, now| node.register(now, "api/1", &json!(80))).unwrap();
-    net.run(5_000);
-
-    net.start(Config::new("seed", host(0)), 0);
-    net.until(5_000, |net| net.machine(host(1)).is_loaded());
-    net.call(host(1), |node, now| node.renew_registrations(now));
-    net.until(50, |net| net.machine(host(0)).get("api/1").is_some());
+fn the_refusal_says_how_wrong_the_clock_is() {
+    const HOUR: i64 = 3_600_000;
+    let message = |ahead| WrongClock { ahead }.to_string();
+    assert!(message(25 * HOUR + 1).contains("is 25 hours ahead of the clocks"));
+    assert!(message(-HOUR).contains("is 3600 seconds behind the clocks"));
 }

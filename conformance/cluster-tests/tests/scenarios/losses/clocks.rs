@@ -2,12 +2,9 @@
 
 use std::ops::Range;
 
-use mumbai_gossip::protocol::WrongClock;
-use mumbai_gossip::wire::Reason;
-
 use super::world::World;
-use super::{HOUR, seeds};
-use crate::network::host;
+use super::worlds;
+use crate::support::*;
 
 #[derive(Clone, Copy)]
 struct Situation {
@@ -39,23 +36,25 @@ struct Writes {
     lost: usize,
 }
 
-fn play(name: &str, situation: Situation) -> Writes {
+fn play(lineup: Lineup, name: &str, situation: Situation) -> Writes {
     let mut writes = Writes::default();
-    for seed in seeds() {
-        let mut world = World::new(seed);
+    for mut world in worlds(lineup) {
         let nodes = make_clocks_wrong(&mut world, situation);
         write(&mut world, &mut writes);
+        if world.written.keys().all(|(writer, _)| *writer != 0) {
+            continue;
+        }
 
         world.wait(5_000);
         if (situation.wrong)(nodes.end) != nodes {
-            nodes.clone().for_each(|node| world.net.jump_clock(host(node), 0));
+            nodes.clone().for_each(|node| world.net.set_clock(node, 0));
         }
         world.wait(25_000);
 
         for ((_, key), entry) in world.written.iter().filter(|((writer, _), _)| *writer == 0) {
-            let expected = (!entry.deleted).then_some(&entry.value);
-            let value = |node| world.machine(node).get(key).map(|entry| &entry.value);
-            writes.lost += usize::from(nodes.clone().any(|node| value(node) != expected));
+            let expected = (!entry.deleted).then(|| entry.value.clone());
+            writes.lost +=
+                usize::from(nodes.clone().any(|node| world.net[node].get(key) != expected));
         }
     }
     println!("{name}: {writes:?}");
@@ -69,13 +68,12 @@ fn make_clocks_wrong(world: &mut World, situation: Situation) -> Range<usize> {
     world.set(1, "deleted", 8).unwrap();
     world.wait(2_000);
 
-    let error = world.pick(situation.hours) * HOUR;
+    let error = world.net.pick(situation.hours) * HOUR;
     for node in (situation.wrong)(nodes.end) {
-        world.net.jump_clock(host(node), error);
+        world.net.set_clock(node, error);
     }
     if situation.restarts {
-        world.net.kill(host(0));
-        world.start(0, nodes.clone(), error);
+        world.start(0, nodes.clone());
     }
     world.wait_within(if situation.writes_at_once { 0..=300 } else { 6_000..=6_000 });
     nodes
@@ -84,14 +82,15 @@ fn make_clocks_wrong(world: &mut World, situation: Situation) -> Range<usize> {
 fn write(world: &mut World, writes: &mut Writes) {
     let results = [world.set(0, "updated", 8), world.set(0, "new", 8), world.delete(0, "deleted")];
     // A node that has just restarted may not have the key yet.
-    for result in results.into_iter().filter(|result| *result != Err(Reason::EntryUnknown)) {
+    let is_unknown = |refusal: &Refusal| refusal.reason == "entry.unknown";
+    for result in results.iter().filter(|result| !result.as_ref().is_err_and(is_unknown)) {
         writes.count += 1;
         writes.refused += usize::from(result.is_err());
     }
 }
 
-#[test]
-fn a_node_whose_clock_differs_from_most_clocks_refuses_writes() {
+#[scenario]
+fn a_node_whose_clock_differs_from_most_clocks_refuses_writes(lineup: Lineup) {
     for (name, situation) in [
         ("fast", FAST),
         ("slow", SLOW),
@@ -99,61 +98,69 @@ fn a_node_whose_clock_differs_from_most_clocks_refuses_writes() {
         ("slow from the start", Situation { restarts: true, ..SLOW }),
         ("all peers are slow", Situation { wrong: |size| 1..size, ..SLOW }),
     ] {
-        let writes = play(name, situation);
+        let writes = play(lineup, name, situation);
         assert_eq!(writes.refused, writes.count, "{name}: {writes:?}");
     }
 }
 
-#[test]
-fn a_node_keeps_writing_if_its_clock_is_close_enough_or_only_a_peer_is_wrong() {
+#[scenario]
+fn a_node_keeps_writing_if_its_clock_is_close_enough_or_only_a_peer_is_wrong(lineup: Lineup) {
     let common_jump = Situation { wrong: |size| 0..size, writes_at_once: true, ..FAST };
     for (name, situation) in [
         ("some hours off", Situation { hours: &[-23, -5, 5, 23], ..FAST }),
         ("a peer is fast", Situation { wrong: |_| 1..2, ..FAST }),
+        ("a peer is slow", Situation { wrong: |_| 1..2, ..SLOW }),
         ("a peer is slow, 2 nodes", Situation { sizes: &[2], wrong: |_| 1..2, ..SLOW }),
         ("all clocks jump, writes at once", common_jump),
     ] {
-        let writes = play(name, situation);
+        let writes = play(lineup, name, situation);
         assert_eq!((writes.refused, writes.lost), (0, 0), "{name}: {writes:?}");
     }
 }
 
-#[test]
-fn a_node_refuses_nothing_while_no_majority_shows_whose_clock_is_wrong() {
+#[scenario]
+fn a_node_refuses_nothing_while_no_majority_shows_whose_clock_is_wrong(lineup: Lineup) {
     for (name, situation) in [
         ("fast, 2 nodes", Situation { sizes: &[2], ..FAST }),
         ("slow, 2 nodes", Situation { sizes: &[2], ..SLOW }),
+        ("a peer is fast, 2 nodes", Situation { sizes: &[2], wrong: |_| 1..2, ..FAST }),
+        ("all clocks are fast", Situation { wrong: |size| 0..size, ..FAST }),
+        ("all clocks are slow", Situation { wrong: |size| 0..size, ..SLOW }),
     ] {
-        assert_eq!(play(name, situation).refused, 0, "{name}");
+        assert_eq!(play(lineup, name, situation).refused, 0, "{name}");
     }
 
-    let writes = play("fast, writes at once", Situation { writes_at_once: true, ..FAST });
+    let writes = play(lineup, "fast, writes at once", Situation { writes_at_once: true, ..FAST });
     assert!(writes.refused < writes.count, "{writes:?}");
 }
 
-#[test]
-fn a_node_that_starts_with_a_wrong_clock_refuses_writes_as_soon_as_its_seeds_answer() {
+#[scenario]
+fn a_node_that_starts_with_a_wrong_clock_refuses_writes_as_soon_as_its_seeds_answer(
+    lineup: Lineup,
+) {
     let situation = Situation { restarts: true, writes_at_once: true, ..SLOW };
-    let writes = play("slow from the start, writes at once", situation);
+    let writes = play(lineup, "slow from the start, writes at once", situation);
     assert!(writes.refused > writes.count / 2, "{writes:?}");
 }
 
-#[test]
-fn a_wrong_clock_does_not_affect_registrations_and_its_correction_counts_at_once() {
-    let mut world = World::new(0);
-    make_clocks_wrong(&mut world, Situation { hours: &[-72], ..SLOW });
-    assert_eq!(world.set(0, "k", 8), Err(Reason::EntryExpired));
+#[scenario]
+fn a_refusal_names_the_error_spares_registrations_and_ends_with_the_correction(lineup: Lineup) {
+    for (sign, reason, side) in [(1, "entry.future", "ahead of"), (-1, "entry.expired", "behind")] {
+        let mut world = World::new(lineup);
+        world.cluster(&[3, 4, 5]);
+        world.net.set_clock(0, sign * (72 * HOUR + 60_000));
+        world.wait(6_000);
 
-    world.register(0, "service");
-    assert_eq!(world.delete(0, "service"), Ok(()));
+        let refusal = world.set(0, "k", 8).unwrap_err();
+        let error = format!("this node's clock is 72 hours {side} the clocks of most nodes");
+        assert_eq!(refusal.reason, reason);
+        assert!(refusal.advice.as_ref().unwrap().starts_with(&error), "{refusal:?}");
 
-    world.net.jump_clock(host(0), 0);
-    assert_eq!(world.set(0, "k", 8), Ok(()));
-}
+        world.net.register(0, "service", 1);
+        assert_eq!(world.delete(0, "service"), Ok(()));
 
-#[test]
-fn the_refusal_says_how_wrong_the_clock_is() {
-    let message = |ahead| WrongClock { ahead }.to_string();
-    assert!(message(25 * HOUR + 1).contains("is 25 hours ahead of the clocks"));
-    assert!(message(-HOUR).contains("is 3600 seconds behind the clocks"));
+        world.net.set_clock(0, 0);
+        assert_eq!(world.set(0, "k", 8), Ok(()));
+        world.net.until(1_000, |net| net[1].has("k"));
+    }
 }

@@ -3,16 +3,10 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::ops::{Range, RangeInclusive};
-use std::sync::Arc;
-use std::time::Duration;
 
-use mumbai_gossip::protocol::{Config, Machine, Now};
-use mumbai_gossip::wire::{Entry, Reason};
-use rand::RngExt;
 use rand::distr::{Alphanumeric, SampleString};
-use rand::seq::IndexedRandom;
 
-use crate::network::{Network, host};
+use crate::support::*;
 
 /// Short jobs run on this host and the following ones.
 pub const JOB: usize = 100;
@@ -25,7 +19,7 @@ pub struct Stops {
     pub count: usize,
     /// The stops after which no other node has one of the application's writes.
     pub lost: usize,
-    /// Those of them that did not fail.
+    /// Those of them that did not report each such write.
     pub unreported: usize,
     /// The stops that failed although nothing was lost.
     pub false_alarms: usize,
@@ -44,21 +38,21 @@ impl Stops {
 
 pub struct World {
     pub net: Network,
-    /// The hex digit that the encryption key of new nodes repeats.
-    pub key: Option<&'static str>,
+    /// The settings of new nodes.
+    pub settings: Settings,
     /// The nodes whose applications write once a second until their stop begins.
     pub steady_writers: Vec<usize>,
     /// The last accepted write or deletion of each node and key, without registrations.
-    pub written: BTreeMap<(usize, String), Arc<Entry>>,
+    pub written: BTreeMap<(usize, String), Entry>,
     next_key: usize,
     longest_stop: u64,
 }
 
 impl World {
-    pub fn new(seed: u64) -> Self {
+    pub fn new(lineup: Lineup) -> Self {
         Self {
-            net: Network::new(seed),
-            key: None,
+            net: lineup.network(),
+            settings: defaults(),
             steady_writers: Vec::new(),
             written: BTreeMap::new(),
             next_key: 0,
@@ -66,12 +60,8 @@ impl World {
         }
     }
 
-    pub fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
-        *choices.choose(&mut self.net.random).unwrap()
-    }
-
     pub fn wait_one_of(&mut self, times: &[u64]) {
-        let time = self.pick(times);
+        let time = self.net.pick(times);
         self.wait(time);
     }
 
@@ -96,25 +86,22 @@ impl World {
         }
     }
 
-    pub fn start(&mut self, node: usize, seeds: Range<usize>, clock: i64) {
-        let mut config = Config::new(format!("n{node:03}"), host(node));
-        config.seeds = seeds.map(host).collect();
-        config.keyring = self.key.map(|digit| digit.repeat(64).parse().unwrap());
-        self.net.start(config, clock);
+    pub fn start(&mut self, node: usize, seed_nodes: Range<usize>) {
+        self.net.start(node, seeds(seed_nodes).and(self.settings.clone()));
     }
 
     /// Starts a node, and waits until it is ready.
     pub fn join(&mut self, node: usize, seeds: Range<usize>) {
-        self.start(node, seeds, 0);
-        self.net.until(40_000, |net| net.machine(host(node)).is_loaded());
+        self.start(node, seeds);
+        self.net.until(40_000, |net| net[node].is_loaded());
     }
 
     /// Starts a cluster of one of these sizes, whose seeds are its first node or its first two.
     pub fn cluster(&mut self, sizes: &[usize]) -> Range<usize> {
-        let size = self.pick(sizes);
-        let seeds = self.pick(&[1, size.min(2)]);
+        let size = self.net.pick(sizes);
+        let seeds = self.net.pick(&[1, size.min(2)]);
         for node in 0..size {
-            self.start(node, 0..seeds, 0);
+            self.start(node, 0..seeds);
             self.wait_within(0..=400);
         }
         self.wait(2_500);
@@ -127,38 +114,23 @@ impl World {
     }
 
     /// Writes a random value of this length.
-    pub fn set(&mut self, node: usize, key: &str, length: usize) -> Result<(), Reason> {
-        let value = Alphanumeric.sample_string(&mut self.net.random, length).into();
-        self.write(node, key, |machine, now| {
-            machine.check_clock(now)?;
-            machine.set(now, key, &value)
-        })
-    }
-
-    pub fn delete(&mut self, node: usize, key: &str) -> Result<(), Reason> {
-        self.write(node, key, |machine, now| {
-            machine.check_clock_to_delete(now, key)?;
-            machine.delete(now, key)
-        })
-    }
-
-    fn write(
-        &mut self,
-        node: usize,
-        key: &str,
-        write: impl FnOnce(&mut Machine, Now) -> Result<(), Reason>,
-    ) -> Result<(), Reason> {
-        let was_registered = self.machine(node).get(key).is_some_and(|entry| entry.registered);
-        self.net.call(host(node), write)?;
-        if !was_registered {
-            let entry = Arc::clone(self.machine(node).stored_entry(key).unwrap());
-            self.written.insert((node, key.to_owned()), entry);
-        }
+    pub fn set(&mut self, node: usize, key: &str, length: usize) -> Result<(), Refusal> {
+        let value = Alphanumeric.sample_string(&mut self.net.random, length);
+        self.net[node].check_clock(self.net.time(node), None)?;
+        self.net.try_set(node, key, value.into())?;
+        self.written.insert((node, key.to_owned()), self.net[node].entry(key).unwrap());
         Ok(())
     }
 
-    pub fn register(&mut self, node: usize, key: &str) {
-        self.net.call(host(node), |machine, now| machine.register(now, key, &1.into())).unwrap();
+    pub fn delete(&mut self, node: usize, key: &str) -> Result<(), Refusal> {
+        let was_registered = self.net[node].entry(key).is_some_and(|entry| entry.registered);
+        self.net[node].check_clock(self.net.time(node), Some(key))?;
+        self.net.try_delete(node, key)?;
+        if !was_registered {
+            let tombstone = self.net[node].contents().entries[key].clone();
+            self.written.insert((node, key.to_owned()), tombstone);
+        }
+        Ok(())
     }
 
     /// Writes new keys.
@@ -167,10 +139,6 @@ impl World {
             self.next_key += 1;
             self.set(node, &format!("w{}", self.next_key), length).unwrap();
         }
-    }
-
-    pub fn machine(&self, node: usize) -> &Machine {
-        self.net.machine(host(node))
     }
 
     /// Begins default stops at random moments within `spread`, and waits until all have ended.
@@ -185,11 +153,11 @@ impl World {
         for &(moment, node) in &moments {
             self.wait(began + moment - self.net.now);
             self.steady_writers.retain(|writer| *writer != node);
-            self.net.call(host(node), |machine, now| machine.stop(now, Duration::MAX));
+            self.net.begin_stop(node, None);
         }
 
         let last_began = self.net.now;
-        while !moments.iter().all(|(_, node)| self.machine(*node).has_left()) {
+        while !moments.iter().all(|(_, node)| self.net[*node].has_left()) {
             assert!(self.net.now - last_began < LONGEST_STOP);
             self.wait(10);
         }
@@ -204,25 +172,30 @@ impl World {
         self.wait(11_000);
 
         let mut holders = self.net.addresses();
-        let stays = |node: &SocketAddr| !self.net.machine(*node).has_left();
+        let stays = |node: &SocketAddr| !self.net[*node].has_left();
         if holders.iter().any(stays) {
             holders.retain(stays);
         }
 
         let mut stops = Stops { longest_ms: self.longest_stop, ..Stops::default() };
         for node in stopped {
-            let is_held = |entry: &Arc<Entry>| {
+            let is_held = |key: &String, entry| {
                 let mut others = holders.iter().filter(|holder| **holder != host(node));
-                others.any(|other| self.net.machine(*other).stored_entry(&entry.key) == Some(entry))
+                others.any(|other| self.net[*other].contents().entries.get(key) == Some(entry))
             };
-            let mut own = self.written.iter().filter(|((writer, _), _)| *writer == node);
-            let is_lost = own.any(|(_, entry)| !is_held(entry));
-            let has_failed = !self.machine(node).lost_writes().is_empty();
+            let own = self.written.iter().filter(|((writer, _), _)| *writer == node);
+            let lost = own.filter(|((_, key), entry)| !is_held(key, *entry));
+            let lost = Vec::from_iter(lost.map(|((_, key), _)| key));
+
+            let reported = &self.net[node].status().lost_writes;
+            let is_own = |key: &String| self.written.contains_key(&(node, key.clone()));
+            assert!(reported.iter().all(is_own), "node {node} reports {reported:?}");
+            assert!(reported.is_sorted());
 
             stops.count += 1;
-            stops.lost += usize::from(is_lost);
-            stops.unreported += usize::from(is_lost && !has_failed);
-            stops.false_alarms += usize::from(has_failed && !is_lost);
+            stops.lost += usize::from(!lost.is_empty());
+            stops.unreported += usize::from(lost.iter().any(|key| !reported.contains(key)));
+            stops.false_alarms += usize::from(lost.is_empty() && !reported.is_empty());
         }
         stops
     }

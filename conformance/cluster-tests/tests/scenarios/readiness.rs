@@ -4,10 +4,7 @@
 //! because the SYNC requests of all other nodes are dropped. It must then get the key from an older
 //! member.
 
-use mumbai_gossip::protocol::{Config, Machine, Snapshot, State};
-use mumbai_gossip::wire::{Message, Type};
-
-use crate::network::{Network, host};
+use crate::support::*;
 
 const OLDEST: usize = 0;
 const SECOND: usize = 1;
@@ -18,36 +15,37 @@ const SILENT_SEED: usize = 4;
 /// More members than the queue of preferred partners holds, from the youngest to the oldest.
 const BY_AGE: [usize; 5] = [13, 12, 11, 10, OLDEST];
 
+/// The time between a node's ticks.
+const TICK: u64 = 250;
+
 /// The two oldest nodes hold a key. The empty seed never finishes loading.
-fn cluster() -> Network {
-    let mut net = Network::new(1);
-    net.join(OLDEST, "oldest");
-    net.set(host(OLDEST), "key", 1);
+fn cluster(lineup: Lineup) -> Network {
+    let mut net = lineup.network();
+    net.join(OLDEST);
+    net.set(OLDEST, "key", 1);
     net.run(1_000);
-    net.join(SECOND, "second");
-    net.run(110_000);
+    net.join(SECOND);
+    net.age(110_000);
 
     net.omits = Some(is_request_of_peer);
-    net.join(EMPTY_SEED, "empty");
+    net.join(EMPTY_SEED);
     net.run(2_500);
     net
 }
 
 /// A cluster of the empty seed and [`BY_AGE`], in which only the oldest holds the key.
-fn cluster_of_empty_members() -> Network {
-    let mut net = Network::new(1);
-    net.join(OLDEST, "oldest");
-    net.set(host(OLDEST), "key", 1);
+fn cluster_of_empty_members(lineup: Lineup) -> Network {
+    let mut net = lineup.network();
+    net.join(OLDEST);
+    net.set(OLDEST, "key", 1);
 
     // The restart empties the broadcast queue, which would give the key to the first member.
-    let snapshot = net.machine(host(OLDEST)).snapshot();
-    net.kill(host(OLDEST));
-    net.restart(Config::new("oldest", host(OLDEST)), 0, Some(snapshot));
+    net.restore(OLDEST);
     net.run(5_000);
 
     net.omits = Some(is_request_of_peer);
     for n in [10, 11, 12, 13, EMPTY_SEED] {
-        net.join(n, &format!("empty-{n}"));
+        net.join(n);
         net.run(2_500);
     }
     net
@@ -66,15 +64,9 @@ fn make_oldest_ignore_sync(net: &mut Network) {
     net.omits = Some(|message| is_request_of_peer(message) || is_sync_from(message, &[OLDEST]));
 }
 
-fn start_reader(net: &mut Network, seeds: &[usize]) {
-    let mut config = Config::new("reader", host(READER));
-    config.seeds = seeds.iter().copied().map(host).collect();
-    net.start(config, 0);
-}
-
 fn synchronize_with(net: &mut Network, seed: usize) {
-    start_reader(net, &[seed]);
-    net.until(5_000, |net| net.machine(host(READER)).is_synchronized());
+    net.start(READER, seeds([seed]));
+    net.until(5_000, |net| net[READER].is_synchronized());
 }
 
 /// Lets the reader sync with its seed, then find the oldest member, and then the second oldest.
@@ -83,108 +75,112 @@ fn join_through_empty_seed(net: &mut Network) {
     synchronize_with(net, EMPTY_SEED);
 
     net.cut = |from, to| to == host(READER) && from == host(SECOND);
-    net.until(5_000, |net| net.state(host(READER), host(OLDEST)).is_some());
+    net.until(5_000, |net| net[READER].state_of(OLDEST).is_some());
     net.cut = |_, _| false;
 }
 
 fn restart_oldest_during_its_exchange(net: &mut Network) {
     net.run(1_200);
-    net.kill(host(OLDEST));
-    net.join(OLDEST, "oldest");
+    net.join(OLDEST);
     net.omits = Some(is_request_of_peer);
 }
 
 /// Checks that the reader is not ready for this long without a SYNC response, and then gets ready.
+#[track_caller]
 fn assert_waits_for_a_response(net: &mut Network, time: u64) {
     net.omits =
         Some(|message| is_request_of_peer(message) || is_sync_from(message, &[SECOND, EMPTY_SEED]));
     net.run(time);
-    assert!(!net.machine(host(READER)).is_loaded());
+    assert!(!net[READER].is_loaded());
 
     net.omits = Some(is_request_of_peer);
     assert_ready_within(net, 5_000);
 }
 
+#[track_caller]
 fn assert_ready_within(net: &mut Network, limit: u64) {
-    net.until(limit, |net| net.machine(host(READER)).is_loaded());
+    net.until(limit, |net| net[READER].is_loaded());
 }
 
+#[track_caller]
 fn assert_ready_with_key_within(net: &mut Network, limit: u64) {
     assert_ready_within(net, limit);
-    assert!(net.machine(host(READER)).get("key").is_some());
+    assert!(net[READER].has("key"));
 }
 
-#[test]
-fn a_node_whose_seed_is_still_loading_waits_for_the_oldest_member() {
-    let mut net = cluster();
+#[scenario]
+fn a_node_whose_seed_is_still_loading_waits_for_the_oldest_member(lineup: Lineup) {
+    let mut net = cluster(lineup);
     join_through_empty_seed(&mut net);
     assert_ready_with_key_within(&mut net, 1_500);
 }
 
-#[test]
-fn the_oldest_member_is_awaited_even_if_younger_members_have_filled_the_queue() {
-    let mut net = cluster_of_empty_members();
+#[scenario]
+fn the_oldest_member_is_awaited_even_if_younger_members_have_filled_the_queue(lineup: Lineup) {
+    let mut net = cluster_of_empty_members(lineup);
 
     // The reader finds the members from the youngest to the oldest, during its first exchange.
     net.omits = Some(|message| is_request_of_peer(message) || is_sync_from(message, &[EMPTY_SEED]));
     for (position, n) in (1..).zip(BY_AGE) {
-        net.pause(host(n), 500 + position * 100);
+        net.pause(n, 500 + position * 100);
     }
 
-    start_reader(&mut net, &[EMPTY_SEED]);
-    net.until(2_000, |net| net.state(host(READER), host(OLDEST)).is_some());
+    net.start(READER, seeds([EMPTY_SEED]));
+    net.until(2_000, |net| net[READER].state_of(OLDEST).is_some());
 
     net.omits = Some(is_request_of_peer);
     assert_ready_with_key_within(&mut net, 1_500);
 }
 
-#[test]
-fn the_oldest_member_is_awaited_even_if_it_returns_to_a_full_queue() {
-    let mut net = cluster_of_empty_members();
+#[scenario]
+fn the_oldest_member_is_awaited_even_if_it_returns_to_a_full_queue(lineup: Lineup) {
+    let mut net = cluster_of_empty_members(lineup);
     make_oldest_ignore_sync(&mut net);
+    let started = net.now;
     join_through_empty_seed(&mut net);
     net.run(600);
 
     // All members become SUSPECT, and then return between two ticks of the reader, the oldest last.
-    net.pause(host(EMPTY_SEED), 4_300);
-    for (position, n) in (1..).zip(BY_AGE) {
-        net.pause(host(n), 4_300 + position * 15);
+    let tick = started + (net.now - started + 4_250).next_multiple_of(TICK) - net.now;
+    net.pause(EMPTY_SEED, tick + 15);
+    for (position, n) in (2..).zip(BY_AGE) {
+        net.pause(n, tick + position * 15);
     }
-    net.run(4_500);
+    net.run(tick + 200);
 
     net.omits = Some(is_request_of_peer);
     assert_ready_with_key_within(&mut net, 3_000);
 }
 
-#[test]
-fn a_short_outage_of_all_members_does_not_end_the_wait() {
-    let mut net = cluster();
+#[scenario]
+fn a_short_outage_of_all_members_does_not_end_the_wait(lineup: Lineup) {
+    let mut net = cluster(lineup);
     join_through_empty_seed(&mut net);
     net.cut = |_, to| to == host(READER);
     net.run(5_000);
-    assert!(!net.machine(host(READER)).is_loaded());
+    assert!(!net[READER].is_loaded());
 
     net.cut = |_, _| false;
     assert_ready_within(&mut net, 5_000);
 }
 
-#[test]
-fn the_first_exchange_waits_for_an_older_seed_that_answers_late() {
-    let mut net = cluster();
-    net.pause(host(OLDEST), 350);
-    net.pause(host(SECOND), 350);
-    start_reader(&mut net, &[EMPTY_SEED, OLDEST]);
+#[scenario]
+fn the_first_exchange_waits_for_an_older_seed_that_answers_late(lineup: Lineup) {
+    let mut net = cluster(lineup);
+    net.pause(OLDEST, 350);
+    net.pause(SECOND, 350);
+    net.start(READER, seeds([EMPTY_SEED, OLDEST]));
 
-    net.until(1_350, |net| net.machine(host(READER)).is_synchronized());
-    assert!(net.machine(host(READER)).get("key").is_some());
+    net.until(1_350, |net| net[READER].is_synchronized());
+    assert!(net[READER].has("key"));
 }
 
-#[test]
-fn a_node_that_gets_a_new_seed_waits_for_heartbeats_again() {
-    let mut net = cluster();
+#[scenario]
+fn a_node_that_gets_a_new_seed_waits_for_heartbeats_again(lineup: Lineup) {
+    let mut net = cluster(lineup);
     net.omits = Some(|message| message.kind == Type::Sync);
     net.cut = |from, to| to == host(READER) && from != host(SECOND);
-    start_reader(&mut net, &[SECOND]);
+    net.start(READER, seeds([SECOND]));
     net.run(1_500);
 
     net.omits = Some(|message| {
@@ -192,136 +188,106 @@ fn a_node_that_gets_a_new_seed_waits_for_heartbeats_again() {
         is_request_of_peer(message) || is_long_answer
     });
     net.run(20);
-    let seeds = vec![host(SECOND), host(SILENT_SEED)];
-    let awaits_more = false;
-    net.call(host(READER), |reader, now| reader.set_seeds(now, seeds, awaits_more));
+    net.set_seeds(READER, [SECOND, SILENT_SEED]);
     net.run(2_500);
-    assert!(net.machine(host(READER)).is_synchronized());
-    assert!(!net.machine(host(READER)).is_loaded());
+    assert!(net[READER].is_synchronized());
+    assert!(!net[READER].is_loaded());
 
     net.omits = Some(is_request_of_peer);
     assert_ready_with_key_within(&mut net, 3_000);
 }
 
-#[test]
-fn a_node_with_an_established_seed_does_not_wait_for_the_oldest_member() {
-    let mut net = cluster();
+#[scenario]
+fn a_node_with_an_established_seed_does_not_wait_for_the_oldest_member(lineup: Lineup) {
+    let mut net = cluster(lineup);
     make_oldest_ignore_sync(&mut net);
     net.cut = |from, to| to == host(READER) && from == host(OLDEST);
     synchronize_with(&mut net, SECOND);
 
     net.cut = |_, _| false;
-    assert_ready_with_key_within(&mut net, 1_500);
+    assert_ready_with_key_within(&mut net, 1_000);
 }
 
-#[test]
-fn a_partner_that_restarts_during_the_initial_sync_is_replaced() {
-    let mut net = cluster();
+#[scenario]
+fn a_partner_that_restarts_during_the_initial_sync_is_replaced(lineup: Lineup) {
+    let mut net = cluster(lineup);
     make_oldest_ignore_sync(&mut net);
-    net.join(READER, "reader");
+    net.join(READER);
     restart_oldest_during_its_exchange(&mut net);
     assert_ready_with_key_within(&mut net, 2_000);
 }
 
-#[test]
-fn a_partner_that_leaves_is_replaced_only_after_the_suspect_timeout() {
-    let mut net = cluster();
+#[scenario]
+fn a_partner_that_leaves_is_replaced_only_after_the_suspect_timeout(lineup: Lineup) {
+    let mut net = cluster(lineup);
     make_oldest_ignore_sync(&mut net);
-    net.join(READER, "reader");
+    net.join(READER);
     net.run(600);
-    net.call(host(OLDEST), Machine::leave);
+    net.leave(OLDEST);
 
     net.run(2_700);
-    assert_eq!(net.state(host(READER), host(OLDEST)), Some(State::Dead));
-    assert!(!net.machine(host(READER)).is_synchronized());
+    assert_eq!(net[READER].state_of(OLDEST), Some(State::Dead));
+    assert!(!net[READER].is_synchronized());
     assert_ready_with_key_within(&mut net, 2_000);
 }
 
-#[test]
-fn an_oldest_member_that_restarts_right_after_the_initial_sync_is_replaced() {
-    let mut net = cluster();
+#[scenario]
+fn an_oldest_member_that_restarts_right_after_the_initial_sync_is_replaced(lineup: Lineup) {
+    let mut net = cluster(lineup);
     net.omits = Some(|message| message.kind == Type::Sync);
     net.cut = |from, to| to == host(READER) && from != host(EMPTY_SEED);
-    start_reader(&mut net, &[EMPTY_SEED]);
+    net.start(READER, seeds([EMPTY_SEED]));
     net.run(600);
     net.cut = |from, to| to == host(READER) && from == host(SECOND);
-    net.until(2_000, |net| net.state(host(READER), host(OLDEST)).is_some());
+    net.until(2_000, |net| net[READER].state_of(OLDEST).is_some());
     net.run(600);
 
     // The reader learns of the restart before its next tick.
     make_oldest_ignore_sync(&mut net);
-    net.until(1_000, |net| net.machine(host(READER)).is_synchronized());
+    net.until(1_000, |net| net[READER].is_synchronized());
     net.omits = Some(|message| message.kind == Type::Sync);
-    net.kill(host(OLDEST));
-    let mut config = Config::new("oldest", host(OLDEST));
-    config.seeds = vec![host(READER)];
-    net.start(config, 0);
+    net.start(OLDEST, seeds([READER]));
     net.run(2_500);
-    assert!(!net.machine(host(READER)).is_loaded());
+    assert!(!net[READER].is_loaded());
 
     net.omits = Some(is_request_of_peer);
     assert_ready_within(&mut net, 5_000);
 }
 
-#[test]
-fn an_oldest_member_that_restarts_is_replaced() {
-    let mut net = cluster();
+#[scenario]
+fn an_oldest_member_that_restarts_is_replaced(lineup: Lineup) {
+    let mut net = cluster(lineup);
     make_oldest_ignore_sync(&mut net);
     join_through_empty_seed(&mut net);
     restart_oldest_during_its_exchange(&mut net);
     assert_waits_for_a_response(&mut net, 2_500);
 }
 
-#[test]
-fn an_oldest_member_that_crashes_is_replaced() {
-    let mut net = cluster();
+#[scenario]
+fn an_oldest_member_that_crashes_is_replaced(lineup: Lineup) {
+    let mut net = cluster(lineup);
     join_through_empty_seed(&mut net);
     net.omits = Some(|message| is_request_of_peer(message) || is_sync_from(message, &[EMPTY_SEED]));
-    net.kill(host(OLDEST));
+    net.kill(OLDEST);
     assert_ready_with_key_within(&mut net, 10_000);
 }
 
-#[test]
-fn a_node_syncs_with_its_seed_again_if_no_older_member_remains() {
-    let mut net = cluster();
+#[scenario]
+fn a_node_syncs_with_its_seed_again_if_no_older_member_remains(lineup: Lineup) {
+    let mut net = cluster(lineup);
     make_oldest_ignore_sync(&mut net);
     join_through_empty_seed(&mut net);
-    net.kill(host(OLDEST));
-    net.kill(host(SECOND));
+    net.kill(OLDEST);
+    net.kill(SECOND);
     assert_waits_for_a_response(&mut net, 15_000);
 }
 
-#[test]
-fn members_that_only_answer_probes_delay_readiness_by_at_most_30_intervals() {
-    let mut net = cluster();
+#[scenario]
+fn members_that_only_answer_probes_delay_readiness_by_at_most_30_intervals(lineup: Lineup) {
+    let mut net = cluster(lineup);
     make_oldest_ignore_sync(&mut net);
     join_through_empty_seed(&mut net);
     net.omits = Some(|message| message.kind == Type::Sync);
     // The node notices the limit at its next tick.
     assert_ready_within(&mut net, 30_500);
-}
-
-/// The reader has no seeds, and remembers one member, which is down.
-fn restart_without_seeds() -> Network {
-    let mut net = Network::new(1);
-    let earlier = Snapshot { updated: 1, members: vec![host(OLDEST)], entries: Vec::new() };
-    net.restart(Config::new("reader", host(READER)), 0, Some(earlier));
-    net
-}
-
-#[test]
-fn a_restarted_node_looks_for_its_members_for_a_failure_timeout() {
-    let mut net = restart_without_seeds();
-    net.run(5_900);
-    assert!(!net.machine(host(READER)).is_synchronized());
-    assert_ready_within(&mut net, 600);
-}
-
-#[test]
-fn a_restarted_node_that_expects_a_seed_does_not_start_alone() {
-    let mut net = restart_without_seeds();
-    let awaits_more = true;
-    net.call(host(READER), |reader, now| reader.set_seeds(now, Vec::new(), awaits_more));
-    net.run(10_000);
-    assert!(!net.machine(host(READER)).is_synchronized());
 }

@@ -6,12 +6,13 @@ use rand::seq::IteratorRandom;
 
 use super::world::{JOB, Stops, World};
 use super::{assert_harmless, assert_reported, play};
-use crate::network::host;
+use crate::support::*;
 
 /// Starts agents, and some minutes later this many jobs. Returns the agents and the jobs.
 fn start(world: &mut World, count: usize) -> (Range<usize>, Range<usize>) {
     let agents = world.cluster(&[1, 2, 3]);
-    world.wait_one_of(&[2 * 60_000, 25 * 60_000]);
+    let age = world.net.pick(&[2, 25]) * MINUTE;
+    world.net.age(age);
 
     let jobs = JOB..JOB + count;
     for job in jobs.clone() {
@@ -27,42 +28,48 @@ fn write_and_stop(world: &mut World, jobs: Range<usize>, count: usize, length: u
     for writer in &writers {
         world.burst(*writer, count, length);
     }
-    let spread = world.pick(&[0, 0, 300]);
+    let spread = world.net.pick(&[0, 0, 300]);
     world.stop(jobs, spread);
     world.check(writers)
 }
 
-#[test]
-fn jobs_deliver_their_writes_to_the_agents() {
+#[scenario]
+fn jobs_deliver_their_writes_to_the_agents(lineup: Lineup) {
+    let is_rust = lineup.is_only(Language::Rust);
+    let large = if is_rust { (300, 500) } else { lineup.affordable((300, 8), (40, 500)) };
     for jobs in [2, 12] {
         for loss in [0.0, 0.2] {
-            for (count, length) in [(20, 8), (300, 500)] {
-                assert_harmless(&format!("{jobs} jobs, {count} writes, loss {loss}"), |world| {
-                    let (_, jobs) = start(world, jobs);
-                    world.net.loss = loss;
-                    write_and_stop(world, jobs, count, length)
-                });
+            for (count, length) in [(20, 8), large] {
+                assert_harmless(
+                    lineup,
+                    &format!("{jobs} jobs, {count} writes, loss {loss}"),
+                    |world| {
+                        let (_, jobs) = start(world, jobs);
+                        world.net.loss = loss;
+                        write_and_stop(world, jobs, count, length)
+                    },
+                );
             }
         }
     }
 }
 
-#[test]
-fn jobs_that_are_cut_off_from_the_agents_do_not_confirm_each_other() {
+#[scenario]
+fn jobs_that_are_cut_off_from_the_agents_do_not_confirm_each_other(lineup: Lineup) {
     for jobs in [2, 12] {
-        assert_reported(&format!("{jobs} jobs, cut off"), |world| {
+        assert_reported(lineup, &format!("{jobs} jobs, cut off"), |world| {
             let (_, jobs) = start(world, jobs);
             world.cut_off_jobs();
             world.wait_one_of(&[0, 0, 8_000]);
-            let count = world.pick(&[1, 20]);
+            let count = world.net.pick(&[1, 20]);
             write_and_stop(world, jobs, count, 8)
         });
     }
 }
 
-#[test]
-fn jobs_become_a_cluster_of_their_own_once_they_have_removed_the_agents() {
-    let stops = play("2 jobs, cut off for 70 s", |world| {
+#[scenario]
+fn jobs_become_a_cluster_of_their_own_once_they_have_removed_the_agents(lineup: Lineup) {
+    let stops = play(lineup, "2 jobs, cut off for 70 s", |world| {
         let (_, jobs) = start(world, 2);
         world.cut_off_jobs();
         world.wait(70_000);
@@ -72,13 +79,13 @@ fn jobs_become_a_cluster_of_their_own_once_they_have_removed_the_agents() {
     assert!(stops.unreported > 0, "{stops:?}");
 }
 
-#[test]
-fn jobs_lose_nothing_silently_beside_slow_agents() {
-    for count in [300, 2_000] {
-        let stops = play(&format!("2 jobs, {count} writes, slow agents"), |world| {
+#[scenario]
+fn jobs_lose_nothing_silently_beside_slow_agents(lineup: Lineup) {
+    for count in [300, if lineup.is_only(Language::Rust) { 2_000 } else { 600 }] {
+        let stops = play(lineup, &format!("2 jobs, {count} writes, slow agents"), |world| {
             let (agents, jobs) = start(world, 2);
             for agent in agents {
-                world.net.slow_down(host(agent), 30);
+                world.net.slow_down(agent, 30);
             }
             write_and_stop(world, jobs, count, 500)
         });
@@ -98,17 +105,29 @@ fn newcomer_stops(world: &mut World, end: fn(&mut World, usize)) -> Stops {
     world.check([JOB])
 }
 
-#[test]
-fn a_newcomer_can_confirm_writes_once_the_old_nodes_have_left() {
-    assert_harmless("a newcomer stops after the old nodes leave", |world| {
+#[scenario]
+fn a_newcomer_can_confirm_writes_once_the_old_nodes_have_left(lineup: Lineup) {
+    assert_harmless(lineup, "a newcomer stops after the old nodes leave", |world| {
         newcomer_stops(world, |world, agent| world.stop([agent], 0))
     });
 }
 
-#[test]
-fn a_newcomer_cannot_tell_a_crash_of_the_old_nodes_from_a_partition() {
-    let stops = play("a newcomer stops after the old nodes crash", |world| {
-        newcomer_stops(world, |world, agent| world.net.kill(host(agent)))
+#[scenario]
+fn a_node_is_no_job_after_ten_minutes(lineup: Lineup) {
+    assert_harmless(lineup, "an old job stops after the old nodes crash", |world| {
+        newcomer_stops(world, |world, agent| {
+            if agent == 0 {
+                world.net.age(10 * MINUTE);
+            }
+            world.net.kill(agent);
+        })
+    });
+}
+
+#[scenario]
+fn a_newcomer_cannot_tell_a_crash_of_the_old_nodes_from_a_partition(lineup: Lineup) {
+    let stops = play(lineup, "a newcomer stops after the old nodes crash", |world| {
+        newcomer_stops(world, |world, agent| drop(world.net.kill(agent)))
     });
     assert_eq!((stops.lost, stops.false_alarms), (0, stops.count));
 }

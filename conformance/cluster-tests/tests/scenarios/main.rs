@@ -1,0 +1,21 @@
+//! What a cluster guarantees, in virtual time. `../../README.md` explains how to add a scenario.
+
+mod archive;
+mod encryption;
+mod forgery;
+mod large_cluster;
+mod leases;
+mod losses;
+mod membership;
+mod readiness;
+mod registrations;
+mod reports;
+mod restarts;
+mod startup;
+mod stops;
+mod stores;
+mod support;
+
+use conformance_allocator as _;
+
+use support::Lineup;
