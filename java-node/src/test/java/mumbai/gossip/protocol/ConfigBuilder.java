@@ -12,7 +12,6 @@ final class ConfigBuilder {
     private final String nodeId;
     private final String address;
     private List<String> seeds = List.of();
-    private boolean legacy;
     private Keyring keyring;
     private long randomSeed = 1;
     private Map<Parameter, Long> parameters = Map.of();
@@ -22,14 +21,14 @@ final class ConfigBuilder {
         this.address = address;
     }
 
+    /** Returns the address of a numbered host. */
+    static String address(int number) {
+        return "10.0.0." + (number + 1) + ":9100";
+    }
+
     /** Null stands for seeds that have not been resolved yet. */
     ConfigBuilder seeds(List<String> seeds) {
         this.seeds = seeds;
-        return this;
-    }
-
-    ConfigBuilder legacy(boolean legacy) {
-        this.legacy = legacy;
         return this;
     }
 
@@ -50,6 +49,7 @@ final class ConfigBuilder {
 
     Config build() {
         String cluster = "";
+        boolean legacy = false;
         ObjectNode metadata = JsonNodeFactory.instance.objectNode();
         return new Config(nodeId, address, cluster, metadata, seeds, legacy, keyring, randomSeed, parameters);
     }

@@ -1,5 +1,6 @@
 package mumbai.gossip.protocol;
 
+import static mumbai.gossip.protocol.ConfigBuilder.address;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNull;
@@ -24,14 +25,14 @@ import org.junit.jupiter.api.Test;
 
 /** The choice of sync partners, and what counts against an exchange. */
 class SyncTest {
-    private static final String A = Simulation.address(1);
-    private static final String B = Simulation.address(2);
-    private static final String C = Simulation.address(3);
-    private static final String D = Simulation.address(4);
-    private static final String E = Simulation.address(5);
-    private static final String F = Simulation.address(6);
+    private static final String A = address(1);
+    private static final String B = address(2);
+    private static final String C = address(3);
+    private static final String D = address(4);
+    private static final String E = address(5);
+    private static final String F = address(6);
 
-    private final Config config = new ConfigBuilder("me", Simulation.address(0)).build();
+    private final Config config = new ConfigBuilder("me", address(0)).build();
     private final NodeState node = startNode(config);
 
     private static NodeState startNode(Config config) {

@@ -1,5 +1,6 @@
 package mumbai.gossip.protocol;
 
+import static mumbai.gossip.protocol.ConfigBuilder.address;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import java.util.Collections;
@@ -11,7 +12,7 @@ class WindowTest {
 
     @Test
     void theWindowFollowsTheResponsesOfTheLastQuarterInterval() {
-        Window window = new Window(new ConfigBuilder("me", Simulation.address(0)).build());
+        Window window = new Window(new ConfigBuilder("me", address(0)).build());
         assertEquals(16, window.size(new Mono(0), SMALL_RESPONSE));
 
         Collections.nCopies(20, new Mono(0)).forEach(window::onResponse);

@@ -1,6 +1,7 @@
 package mumbai.gossip.protocol;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static mumbai.gossip.protocol.ConfigBuilder.address;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -24,7 +25,7 @@ import org.junit.jupiter.api.Test;
  * confirms {@code a} too. All times are timestamps of the peer's messages.
  */
 class WitnessesTest {
-    private static final String PEER = Simulation.address(1);
+    private static final String PEER = address(1);
     /** The timestamp of the restored entries. */
     private static final long RESTORED = 1;
     /** The timestamp of the entries that replace them. */
@@ -34,8 +35,7 @@ class WitnessesTest {
     private final Witnesses witnesses = node.witnesses;
 
     private static NodeState startNode() {
-        Config config =
-                new ConfigBuilder("own", Simulation.address(0)).seeds(null).build();
+        Config config = new ConfigBuilder("own", address(0)).seeds(null).build();
         Wall started = new Wall(1);
         return new NodeState(
                 config, new Clocks(started, new Mono(0)), started, /* remembersMembers= */ false, Map.of());
