@@ -1,4 +1,4 @@
-"""How the library and the command report lost writes, on real sockets. `test_losses.py` has the rules."""
+"""How the library and the command report lost writes, on real sockets. `conformance/cluster-tests` has the rules."""
 
 import asyncio
 import pickle

@@ -14,7 +14,7 @@ from unittest import mock
 
 from process import COMMAND, NodeProcess, run
 from support import eventually
-from virtual import Cluster, address
+from virtual import address
 
 from mumbai_gossip import ConfigError, ProductionGossipProtocol, StartError
 from mumbai_gossip._protocol.machine import Machine, Snapshot
@@ -268,18 +268,6 @@ class Restarts(unittest.TestCase):
                 f"saved a copy of the file as {path}.invalid"
             ),
         )
-
-    def test_others_notice_a_restart_with_an_earlier_clock(self) -> None:
-        cluster = Cluster(2)
-        cluster.run(5_000)
-        earlier = cluster[1].snapshot()
-        cluster.add(1, clock=-3_600_000, earlier=earlier)
-        self.assertEqual(cluster[1].updated, earlier.updated + 1)
-
-    def test_many_addresses_of_earlier_members_are_probed_in_seconds(self) -> None:
-        cluster = Cluster(1)
-        cluster.add(100, seeds=[], earlier=Snapshot(1, [address(number) for number in range(60, -1, -1)], []))
-        self.assertLess(cluster.run(10_000, cluster.agree), 5_000)
 
 
 if __name__ == "__main__":

@@ -3,16 +3,16 @@
 import unittest
 from random import Random
 
-from virtual import WALL, Cluster, address
+from virtual import Cluster, address
 
 from mumbai_gossip import Parameters
-from mumbai_gossip._protocol.machine import Machine
+from mumbai_gossip._protocol.replies import Replies
 from mumbai_gossip._protocol.store import Store
 from mumbai_gossip._protocol.sync import Done, Partner, Sync
 from mumbai_gossip._time import Mono, Wall
 from mumbai_gossip._wire.entry import local_entry
 from mumbai_gossip._wire.message import Message
-from mumbai_gossip.events import ClockSkew, EntryChanged, IdConflict
+from mumbai_gossip.events import EntryChanged
 
 
 class Determinism(unittest.TestCase):
@@ -30,89 +30,6 @@ class Determinism(unittest.TestCase):
         received = [change.key for change in changes if not change.deleted]
         self.assertCountEqual(received, keys)
         self.assertEqual([change.key for change in changes if change.deleted], received)
-
-
-class Registrations(unittest.TestCase):
-    def send(self, cluster: Cluster, source: int, to: int, **entries: dict[str, object]) -> None:
-        updated = cluster[source].updated
-        data = {"localData": entries}
-        cluster.forge(address(source), address(to), type="GOSSIP", senderId=f"n{source}", updated=updated, data=data)
-
-    def test_a_deleted_registration_stays_deleted_even_if_its_tombstone_is_dropped_at_once(self) -> None:
-        cluster = Cluster(2, max_tombstones=1, tombstone_retention=8_000)
-        cluster.run(2_000)
-
-        cluster.is_cut = lambda source, _to: source == address(0)
-        cluster.write(0, "a", registered=True)
-        tombstone = {"deleted": True, "sourceNode": "n1", "value": None}
-        self.send(cluster, 1, 0, b={**tombstone, "timestamp": WALL + 2_002}, a={**tombstone, "timestamp": WALL + 2_001})
-        cluster.run(100)
-
-        cluster.is_cut = lambda _source, _to: False
-        cluster.run(5_000)
-        self.assertEqual([cluster[number].read("a") for number in (0, 1)], [None, None])
-
-    def test_a_previous_run_s_registration_is_deleted_in_time_even_before_the_node_has_joined(self) -> None:
-        cluster = Cluster(2)
-        cluster.run(1_000, until=lambda: bool(cluster.states(1)))
-        cluster.is_cut = lambda _source, _to: True
-
-        self.send(cluster, 0, 1, a={"registered": True, "sourceNode": "n1", "timestamp": WALL - 1, "value": 1})
-        cluster.run(1)
-        self.assertIsNotNone(cluster[1].read("a"))
-
-        cluster.run(999)
-        self.assertIsNone(cluster[1].read("a"))
-
-    def test_a_joining_clone_leaves_the_original_s_registrations_alone(self) -> None:
-        cluster = Cluster(2)
-        cluster.write(1, "a", registered=True)
-        cluster.run(15_000)
-        before = cluster.contents(0)
-
-        cluster.add(2, node_id="n1")
-        cluster.run(5_000)
-        self.assertEqual(cluster.contents(2), before)
-
-    def test_each_registration_is_renewed_when_it_is_old_or_future_dated(self) -> None:
-        cluster = Cluster(1, tombstone_retention=8_000, max_future_skew=1_000)
-
-        def timestamps() -> dict[str, int]:
-            return {entry.key: int(entry.timestamp) - WALL for entry in cluster[0].store}
-
-        for key in "aba":
-            cluster.write(0, key, registered=True)
-            cluster.run(1_000)
-        cluster.run(2_500)
-        self.assertEqual(timestamps(), {"a": 2_000, "b": 5_250})
-
-        cluster.clocks[address(0)] = -3_000
-        cluster.run(250)
-        self.assertEqual(timestamps(), {"a": 2_000, "b": 2_750})
-
-    def test_a_future_dated_registration_is_renewed_with_the_start_time_if_the_clock_is_before_the_start(self) -> None:
-        cluster = Cluster(1, max_future_skew=5_000)
-        cluster.run(2_000)
-        cluster.write(0, "a", registered=True)
-
-        cluster.clocks[address(0)] = -7_000
-        cluster.run(250)
-        self.assertEqual([int(entry.timestamp) for entry in cluster[0].store], [WALL])
-
-
-class Reports(unittest.TestCase):
-    def test_an_address_is_reported_once_a_minute_even_if_its_member_is_removed(self) -> None:
-        cluster = Cluster(1, dead_retention=0)
-        for pause, count in ((3_000, 1), (60_000, 1), (0, 2)):
-            cluster.add(1, clock=7_000, node_id="n0")
-            cluster.run(2_000)
-            kinds = [type(event) for event in cluster.events[address(0)]]
-            self.assertEqual(kinds.count(ClockSkew), count)
-            self.assertEqual(kinds.count(IdConflict), count)
-
-            cluster.do(1, Machine.leave)
-            del cluster.nodes[address(1)]
-            cluster.run(pause)
 
 
 def response(sender: str) -> Message:
@@ -161,19 +78,11 @@ def test_a_renewal_does_not_fill_the_store_beyond_twice_its_limit() -> None:
     assert store.entry_count == 2
 
 
+def test_the_allowance_of_replies_is_renewed_in_each_gossip_interval() -> None:
+    replies = Replies(Parameters())
+    admitted = [sum(replies.admit(Mono(mono)) for _ in range(1_000)) for mono in (0, 999, 1_000)]
+    assert admitted == [256, 0, 256]
+
+
 if __name__ == "__main__":
     unittest.main()
-
-
-def test_heartbeats_keep_a_version_0_member_alive() -> None:
-    cluster = Cluster(0)
-    cluster.add(0, legacy=True)
-    peer = cluster.add(1)
-    cluster.run(2_000)
-    cluster.send(address(2), address(0), b'{"type":"GOSSIP","senderId":"old","timestamp":1,"data":{}}', 0)
-
-    for _ in range(10):
-        data = {"heartbeats": {address(2): 1}}
-        cluster.forge(address(1), address(0), type="GOSSIP", senderId="n1", updated=peer.updated, data=data)
-        cluster.run(1_000)
-    assert cluster.states(0)[address(2)] == "ALIVE"

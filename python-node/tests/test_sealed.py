@@ -16,11 +16,9 @@ from unittest import mock
 
 from process import COMMAND, OTHERS, NodeProcess, run
 from support import eventually
-from virtual import WALL, Cluster, address
 
 from mumbai_gossip import ConfigError, ProductionGossipProtocol
 from mumbai_gossip._runtime.key_file import KeyFile
-from mumbai_gossip._wire.message import inflate
 from mumbai_gossip._wire.sealed import Keyring
 
 HAS_LIBRARY = find_spec("cryptography") is not None
@@ -30,8 +28,6 @@ OLD = "00" * 32
 NEW = "1f" * 32
 OLD_ID = "6620b31f"
 NEW_ID = "d93409d9"
-# The first byte of an encrypted datagram.
-SEALED = 0xE1
 # A clock difference in milliseconds that is beyond the default `seal_window` of 300 seconds.
 BEYOND_WINDOW = 401_000
 
@@ -66,92 +62,6 @@ for module in pkgutil.walk_packages(mumbai_gossip.__path__, "mumbai_gossip."):
 """
         got = run(command=[sys.executable, "-c", code])
         self.assertEqual(got.returncode, 0, got.stderr)
-
-
-@unittest.skipUnless(HAS_LIBRARY, "the package cryptography is not installed")
-class RunningClusters(unittest.TestCase):
-    def settled(self, cluster: Cluster) -> None:
-        self.assertLess(cluster.run(30_000, cluster.agree), 30_000, "all nodes have all others ALIVE")
-
-    def test_a_key_is_replaced_without_an_event(self) -> None:
-        cluster = Cluster(0)
-        rings = [Keyring(OLD) for _ in range(6)]
-        for number, keyring in enumerate(rings):
-            cluster.add(number, keyring=keyring)
-        self.settled(cluster)
-        cluster.run(5_000)
-        seen = {where: len(events) for where, events in cluster.events.items()}
-
-        # The three steps of a rotation: accept the new key, seal with it, and retire the old key.
-        for text in (f"{OLD}\n{NEW}", f"{NEW}\n{OLD}", NEW):
-            for keyring in rings:
-                keyring.replace(text)
-                cluster.run(3_000)
-        cluster.run(20_000)
-
-        new_events = [event for where in seen for event in cluster.events[where][seen[where] :]]
-        self.assertEqual(new_events, [])
-        self.assertGreater(cluster[0].counters["seal.other-key"], 0, "datagrams under the old key")
-
-        cluster.add(6, keyring=Keyring(OLD))
-        cluster.run(5_000)
-        self.assertEqual(cluster.states(6), {}, "the old key is worth nothing")
-
-    def test_a_plain_cluster_becomes_sealed_by_restarts(self) -> None:
-        cluster = Cluster(5)
-        self.settled(cluster)
-        cluster.write(0, "k", "v")
-
-        for plain in ("send", "accept", "refuse"):
-            for number in range(5):
-                seed = address((number + 1) % 5)
-                cluster.add(number, keyring=Keyring(NEW, plain), seeds=[seed])
-                self.settled(cluster)
-                cluster.run(2_000, lambda: all(machine.read("k") is not None for machine in cluster.nodes.values()))
-                self.assertIsNotNone(cluster[number].read("k"), f"{number} after its restart with {plain}")
-
-        sent = len(cluster.sent)
-        cluster.run(5_000)
-        first_bytes = {datagram[0] for _, _, datagram in cluster.sent[sent:]}
-        self.assertEqual(first_bytes, {SEALED})
-
-        cluster.add(5)
-        cluster.run(5_000)
-        self.assertEqual(cluster.states(5), {}, "a node without keys finds no member")
-        self.assertGreater(cluster[0].counters["seal.missing"], 0)
-
-    def test_copies_of_a_probe_cause_few_datagrams_with_entries(self) -> None:
-        cluster = Cluster(0)
-        keyring = Keyring(NEW)
-        for number in range(2):
-            cluster.add(number, keyring=keyring)
-        self.settled(cluster)
-        cluster.run(5_000)
-
-        to_first = [datagram for _, to, datagram in cluster.sent if to == address(0)]
-        frames = {datagram: inflate(keyring.open(datagram, WALL).frame) for datagram in to_first}
-        probes = [datagram for datagram, text in frames.items() if b'"GOSSIP"' in text and b'"pingId"' in text]
-
-        cluster.write(0, "k")
-        cluster.run(200)
-
-        for _ in range(50):
-            cluster[0].receive(cluster.now(address(0)), address(1), probes[-1])
-
-        sent, _ = cluster[0].take_effects()
-        self.assertIn(len(sent), (50, 51), "an answer to each, and the entry at most once")
-
-    def test_all_recent_entries_arrive_although_they_are_not_compressed(self) -> None:
-        cluster = Cluster(0, loss=0.2)
-        for number in range(4):
-            cluster.add(number, keyring=Keyring(NEW))
-        self.settled(cluster)
-
-        for key in range(200):
-            cluster.write(key % 4, f"k{key}", "x" * (key * 2))
-
-        cluster.run(60_000, lambda: all(len(cluster.contents(number)) == 200 for number in range(4)))
-        self.assertEqual([len(cluster.contents(number)) for number in range(4)], [200] * 4)
 
 
 class InvalidStart(NamedTuple):

@@ -5,8 +5,9 @@ from random import Random
 
 import support  # noqa: F401
 
+from mumbai_gossip._protocol.lifecycle import Discovering
 from mumbai_gossip._protocol.store import Store
-from mumbai_gossip._protocol.sync import Partner, Sync, fill_response
+from mumbai_gossip._protocol.sync import Activity, Partner, Sync, fill_response
 from mumbai_gossip._time import Mono, Wall
 from mumbai_gossip._wire.entry import Entry
 from mumbai_gossip._wire.message import MAX_TEXT, Message
@@ -124,6 +125,15 @@ class Responses(unittest.TestCase):
 
         self.assertIsNotNone(fill_response(store, "", {}, size + 1, encode))
         self.assertEqual(encoded, [1])
+
+
+class Patience(unittest.TestCase):
+    def test_only_an_exchange_that_brings_entries_is_awaited_for_longer_than_discovery(self) -> None:
+        discovering = Discovering(synchronized=Mono(0), last_found=Mono(0))
+        for activity, patience in [(Activity.PENDING, 30_000), (Activity.RECEIVING, 130_000)]:
+            with self.subTest(activity=activity):
+                self.assertTrue(discovering.may_wait_for(activity, Parameters(), Mono(patience - 1)))
+                self.assertFalse(discovering.may_wait_for(activity, Parameters(), Mono(patience)))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,7 @@
-"""A cluster in virtual time, over a network that delays and loses datagrams."""
+"""A cluster in virtual time, over a network that delays and loses datagrams.
+
+It serves the tests of internals and the audit's demos. Scenarios belong in `conformance/cluster-tests`.
+"""
 
 import heapq
 import json
@@ -15,8 +18,6 @@ from mumbai_gossip.events import Event
 from mumbai_gossip.parameters import Parameters
 
 WALL = 1_760_000_000_000
-# The IPv4 and UDP headers, in bytes.
-_HEADERS = 28
 
 
 def address(number: int) -> str:
@@ -52,14 +53,10 @@ class Cluster:
         self.paused: set[str] = set()
         # Whether the network drops the datagrams from one address to another.
         self.is_cut: Callable[[str, str], bool] = lambda _source, _to: False
-        # If set, all datagrams queue for one link with this rate.
-        self.bits_per_second: int | None = None
         # The source, destination and bytes of every datagram, including the lost ones.
         self.sent: list[tuple[str, str, bytes]] = []
         self._arrivals: list[_Arrival] = []
         self._count = 0
-        # When the link has carried all queued datagrams, in microseconds.
-        self._link_free_at = 0
 
         for number in range(size):
             self.add(number)
@@ -108,17 +105,7 @@ class Cluster:
     def send(self, source: str, to: str, datagram: bytes, delay: int) -> None:
         """Sends a datagram with any source address."""
         self._count += 1
-        departure = self._queue_for_link(datagram)
-        heapq.heappush(self._arrivals, _Arrival(departure + delay, self._count, source, to, datagram))
-
-    def _queue_for_link(self, datagram: bytes) -> int:
-        """Queues a datagram for the link, and returns when the link has carried it."""
-        if self.bits_per_second is None:
-            return self.mono
-
-        bits = 8 * (_HEADERS + len(datagram))
-        self._link_free_at = max(self._link_free_at, self.mono * 1_000) + bits * 1_000_000 // self.bits_per_second
-        return self._link_free_at // 1_000
+        heapq.heappush(self._arrivals, _Arrival(self.mono + delay, self._count, source, to, datagram))
 
     def forge(self, source: str, to: str, delay: int = 0, **message: Any) -> None:
         """Sends a message that no node wrote, with any source address."""
