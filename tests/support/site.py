@@ -11,14 +11,15 @@ from pathlib import Path
 
 from support import PATIENCE, ROOT, free_port, get, require, wait_until
 
-HAPROXY = """
+# Only the timeout for connecting is under test. On a busy machine, a live service can need seconds to respond.
+HAPROXY = f"""
 defaults
   mode http
   timeout connect 1s
-  timeout client 5s
-  timeout server 5s
+  timeout client {PATIENCE:.0f}s
+  timeout server {PATIENCE:.0f}s
 frontend front
-  bind 127.0.0.1:{port}
+  bind 127.0.0.1:{{port}}
   default_backend api
 """
 # Only root may create nginx's default directories.
