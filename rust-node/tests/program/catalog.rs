@@ -62,6 +62,7 @@ async fn the_status_of_a_service_that_crashed_outlives_register() {
 async fn a_service_that_crashed_during_its_maintenance_is_failing_afterward() {
     let [observer, host] = [(); 2].map(|()| Agent::new());
     let _nodes = (observer.start(&[]), host.start(&["--seed", &observer.address()]));
+    until("the host is ready", async || host.get("/ready").contains("200 OK")).await;
 
     // Each row has a key, any flag of its maintenance value, and the exit statuses of its service.
     let rows = [
