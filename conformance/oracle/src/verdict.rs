@@ -110,6 +110,10 @@ pub struct Violation {
     pub origin: Origin,
     /// The index in [`CHECKS`](crate::model::history::CHECKS), if the history found the violation.
     pub history_check: Option<u8>,
+    /// The index of the failed step, if the player of a timeline found the violation.
+    pub step: Option<usize>,
+    /// The index of the failed claim among the claims of that step, if a claim has failed.
+    pub claim: Option<usize>,
 }
 
 /// Why the violation of a MUST is only a warning.
@@ -162,6 +166,8 @@ impl Violation {
             only_warns: None,
             origin: Origin::Own,
             history_check: None,
+            step: None,
+            claim: None,
         }
     }
 

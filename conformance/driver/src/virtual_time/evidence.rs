@@ -74,9 +74,7 @@ impl TimelineRunner<'_> {
         let CaseError::Violated(mut violation) = error else { return error };
         let claims = step.expect.as_ref().map(Claim::all).unwrap_or_default();
         let index = self.playback.steps.len().checked_sub(1);
-        let miss = self.playback.misses.last();
-        let miss =
-            miss.filter(|miss| Some(miss.step) == index && miss.expected == violation.expected);
+        let miss = self.playback.miss_of(&violation).filter(|miss| Some(miss.step) == index);
 
         match miss.and_then(|miss| claims.get(miss.claim)) {
             Some(claim) => self.explain_claim(*claim, &mut violation),
@@ -93,9 +91,6 @@ impl TimelineRunner<'_> {
             let start = self.playback.steps.iter().rev().find_map(|step| step.checked_ms);
             let period = start.unwrap_or_default()..self.now().mono;
             violation.expected = with_period(&violation.expected, &period);
-            for miss in &mut self.playback.misses {
-                miss.expected.clone_from(&violation.expected);
-            }
         }
 
         if let Claim::Entry(key, _) | Claim::Read(key, _) = claim {

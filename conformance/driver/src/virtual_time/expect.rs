@@ -26,7 +26,7 @@ impl TimelineRunner<'_> {
             if has_patterns { sent.iter().map(Sighting::exact).collect() } else { Vec::new() };
 
         let mut held = 0;
-        let result = claims.iter().try_for_each(|claim| {
+        let mut result = claims.iter().try_for_each(|claim| {
             let mut result = self.check_claim(*claim, &state, &sightings);
             if let Err(CaseError::Violated(violation)) = &mut result {
                 violation.topic = claim.topic();
@@ -35,7 +35,7 @@ impl TimelineRunner<'_> {
             held += 1;
             Ok(())
         });
-        self.note_claims(held, &result);
+        self.note_claims(held, &mut result);
         self.wrong_events = match claims.get(held) {
             Some(Claim::Event(pattern) | Claim::NoEvent(pattern)) => {
                 self.events.mistake_about(pattern)
@@ -55,7 +55,7 @@ impl TimelineRunner<'_> {
     }
 
     /// Notes that the first `held` claims of the current step hold, and that the next one does not.
-    fn note_claims(&mut self, held: usize, result: &Result<(), CaseError>) {
+    fn note_claims(&mut self, held: usize, result: &mut Result<(), CaseError>) {
         let at_ms = self.now().mono;
         let Playback { steps, misses, .. } = &mut self.playback;
         let Some(step) = steps.len().checked_sub(1) else { return };
@@ -65,12 +65,7 @@ impl TimelineRunner<'_> {
         match result {
             Ok(()) => steps[step].checked_ms = Some(at_ms),
             Err(CaseError::Violated(violation)) => {
-                misses.push(Miss {
-                    step,
-                    claim: held,
-                    at_ms,
-                    expected: violation.expected.clone(),
-                });
+                self.playback.note_miss(Miss { step, claim: held, at_ms }, violation);
             }
             Err(_) => {}
         }

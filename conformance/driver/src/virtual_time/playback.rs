@@ -7,6 +7,8 @@ use std::net::SocketAddr;
 
 use serde_json::Value;
 
+use crate::verdict::Violation;
+
 /// How far one play of a timeline got, and when. Times are milliseconds.
 #[derive(Debug, Clone, Default)]
 pub struct Playback {
@@ -69,11 +71,22 @@ pub struct Miss {
     /// Its index among the [claims](super::Claim::all) of that step.
     pub claim: usize,
     pub at_ms: u64,
-    /// The `expected` of its violation, which shows whether a report is about this claim.
-    pub expected: String,
 }
 
 impl Playback {
+    /// Notes that a claim has failed, and names its step and the claim in its violation.
+    pub fn note_miss(&mut self, miss: Miss, violation: &mut Violation) {
+        violation.step = Some(miss.step);
+        violation.claim = Some(miss.claim);
+        self.misses.push(miss);
+    }
+
+    /// Returns the last failure of the claim that a violation names.
+    pub fn miss_of(&self, violation: &Violation) -> Option<&Miss> {
+        let named = violation.step.zip(violation.claim)?;
+        self.misses.iter().rfind(|miss| (miss.step, miss.claim) == named)
+    }
+
     /// Moves all times to a clock that started `ms` earlier.
     pub fn shift(&mut self, ms: u64) {
         self.began_ms += ms;

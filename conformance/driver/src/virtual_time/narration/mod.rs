@@ -99,7 +99,7 @@ impl Narrator<'_> {
 
     /// Returns the steps of a play up to its violation.
     pub fn failure(&self, playback: &Playback, violation: &Violation) -> Trace {
-        let miss = playback.misses.iter().rfind(|miss| miss.expected == violation.expected);
+        let miss = playback.miss_of(violation);
         let mut rows = self.played_rows(playback, miss);
         if miss.is_none() {
             let mut sentence = format!("expect {}", violation.expected);

@@ -44,13 +44,12 @@ impl<'a> Player<'a> {
     pub(super) fn note_miss(
         &mut self,
         at_ms: u64,
-        error: &CaseError,
+        error: &mut CaseError,
         is_meant: impl Fn(&Claim<'_>) -> bool,
     ) {
         let claim = self.claims(self.step).iter().position(is_meant);
         if let (CaseError::Violated(violation), Some(claim)) = (error, claim) {
-            let expected = violation.expected.clone();
-            self.playback.misses.push(Miss { step: self.step, claim, at_ms, expected });
+            self.playback.note_miss(Miss { step: self.step, claim, at_ms }, violation);
         }
     }
 
@@ -73,8 +72,8 @@ impl<'a> Player<'a> {
         let mut readings = violation.evidence.iter();
         violation.deciding = readings.rfind(|it| it.direction == Direction::Sent).cloned();
 
-        let error = violation.into();
-        self.note_miss(at_ms, &error, |claim| subject.is_in(claim));
+        let mut error = violation.into();
+        self.note_miss(at_ms, &mut error, |claim| subject.is_in(claim));
         error
     }
 
@@ -96,15 +95,13 @@ impl<'a> Player<'a> {
     /// Adds the times and the inputs that have led to a violation.
     pub(super) fn explain(&mut self, error: CaseError) -> CaseError {
         let CaseError::Violated(mut violation) = error else { return error };
-        let miss = self.playback.misses.iter_mut().rfind(|it| it.expected == violation.expected);
+        violation.step.get_or_insert(self.step);
+        let miss = self.playback.miss_of(&violation);
 
         let now = self.peers.now();
         let when = match (&self.failed_window, miss) {
-            (Some(period), miss) => {
+            (Some(period), _) => {
                 violation.expected = with_period(&violation.expected, period);
-                if let Some(miss) = miss {
-                    miss.expected.clone_from(&violation.expected);
-                }
                 format!("at {} ms", period.end)
             }
             (None, Some(miss)) if miss.at_ms < now => {

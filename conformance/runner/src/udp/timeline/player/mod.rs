@@ -321,8 +321,8 @@ impl Player<'_> {
         if self.peers.is_gone() {
             let expected = "a node that is still waiting for an answer after SIGTERM";
             let requirement = self.requirement_of(self.step);
-            let error = CaseError::violated(requirement, expected, "it has left or exited");
-            self.note_miss(self.peers.now(), &error, is_meant);
+            let mut error = CaseError::violated(requirement, expected, "it has left or exited");
+            self.note_miss(self.peers.now(), &mut error, is_meant);
             return Err(error);
         }
         self.note_held(self.step, is_meant);

@@ -110,10 +110,10 @@ impl Player<'_> {
 
         for window in closed {
             self.checks += 1;
-            if let Err(error) = self.check_window(&window) {
+            if let Err(mut error) = self.check_window(&window) {
                 self.step = window.step;
                 self.failed_window = Some(window.period.clone());
-                self.note_failed_window(&window, &error);
+                self.note_failed_window(&window, &mut error);
                 return Err(
                     error.map_actual(|actual| format!("{actual}{}", self.nearest_miss(&window)))
                 );
@@ -127,7 +127,7 @@ impl Player<'_> {
     }
 
     /// Notes which patterns of a window have held, and which one has failed with `error`.
-    fn note_failed_window(&mut self, window: &Window, error: &CaseError) {
+    fn note_failed_window(&mut self, window: &Window, error: &mut CaseError) {
         for claim in Claim::all(&window.expect) {
             let expect = match claim {
                 Claim::Sent(wanted) => Expect { sent: vec![wanted.clone()], ..Expect::default() },
