@@ -324,16 +324,15 @@ pub fn of_traffic(
     result: Result<Judged, Violation>,
 ) -> Result<Judged, Violation> {
     let judged = result?;
-    let kind = &judged.message["type"];
+    let kind = judged.message.kind;
     let data = &judged.message["data"];
-    let is_probe = kind != "PONG" && !data["pingId"].is_null();
     let is_sealed = checker.key().is_some();
     // Each row has a condition, and the requirements that the checker applies under it.
     let applied: [(bool, &[&str]); 6] = [
         (true, &["MGP1-FRM-001", "MGP1-FRM-002", "MGP1-JSN-009"]),
         (true, &["MGP1-ENV-001", "MGP1-ENV-002", "MGP1-DIS-007"]),
-        (is_probe, &["MGP1-ENV-007", "MGP1-DIS-005"]),
-        (kind == "PONG", &["MGP1-LIV-001", "MGP1-LIV-002"]),
+        (kind.is_probe(), &["MGP1-ENV-007", "MGP1-DIS-005"]),
+        (kind.is_pong(), &["MGP1-LIV-001", "MGP1-LIV-002"]),
         (is_sealed, &["MGP1-SEA-001"]),
         (is_sealed && data["localData"].is_object(), &["MGP1-SEA-002"]),
     ];

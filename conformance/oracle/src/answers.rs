@@ -10,6 +10,7 @@ use std::net::SocketAddr;
 
 use serde_json::Value;
 
+use crate::Message;
 use crate::verdict::Violation;
 
 /// A PONG of the node, with what was known about its recipient at that time.
@@ -45,7 +46,7 @@ impl Answer {
 #[derive(Debug, Clone)]
 struct Probe {
     from: SocketAddr,
-    message: Value,
+    message: Message,
     /// The PONG that is assigned to the probe so far.
     answer: Option<Answer>,
 }
@@ -55,10 +56,6 @@ impl Probe {
     fn is_addressed_by(&self, answer: &Answer) -> bool {
         self.from == answer.to
             || (answer.is_long() && self.message["address"] == answer.to.to_string())
-    }
-
-    fn is_gossip(&self) -> bool {
-        self.message["type"] == "GOSSIP"
     }
 
     fn accepts(&self, answer: &Answer) -> bool {
@@ -72,7 +69,7 @@ impl Probe {
             return Err(Violation::proven("MGP1-NET-003", expected, format!("it went to {to}")));
         }
 
-        let may_be_long = self.is_gossip() && *is_to_member;
+        let may_be_long = self.message.kind.is_gossip() && *is_to_member;
         if !may_be_long && let Some(name) = answer.field_for_members() {
             let expected =
                 format!("no {name} in the answer to a PING or to a host that is not a member");
@@ -99,7 +96,7 @@ impl Probe {
 pub(super) struct ReceivedProbes(BTreeMap<String, Vec<Probe>>);
 
 impl ReceivedProbes {
-    pub(super) fn add(&mut self, id: &str, from: SocketAddr, message: &Value) {
+    pub(super) fn add(&mut self, id: &str, from: SocketAddr, message: &Message) {
         let probe = Probe { from, message: message.clone(), answer: None };
         self.0.entry(id.to_owned()).or_default().push(probe);
     }
@@ -117,8 +114,8 @@ impl ReceivedProbes {
                     .iter()
                     .enumerate()
                     .filter(|(_, probe)| probe.answer.is_none() && probe.is_addressed_by(&answer));
-                let (place, _) =
-                    open.min_by_key(|(_, probe)| probe.is_gossip() != answer.is_long())?;
+                let (place, _) = open
+                    .min_by_key(|(_, probe)| probe.message.kind.is_gossip() != answer.is_long())?;
                 probes.remove(place).check(&answer)
             }
         };
@@ -132,7 +129,7 @@ impl ReceivedProbes {
     /// Forgets all probes, and returns the source and the message of one that has no answer.
     pub(super) fn take_unanswered(&mut self) -> Option<(SocketAddr, Value)> {
         let mut probes = std::mem::take(&mut self.0).into_values().flatten();
-        probes.find(|probe| probe.answer.is_none()).map(|probe| (probe.from, probe.message))
+        probes.find(|probe| probe.answer.is_none()).map(|probe| (probe.from, probe.message.json))
     }
 }
 

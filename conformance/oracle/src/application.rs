@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 
-use crate::json_equal;
 use crate::store::Entry;
 use crate::verdict::Violation;
+use crate::{Message, json_equal};
 
 /// How many milliseconds a concurrent node may go on sending the previous `updated` after a change.
 const OVERLAP: u64 = 50;
@@ -104,14 +104,14 @@ impl Application {
     }
 
     /// Notes a valid message of the node, and checks its `updated` and its metadata.
-    pub(super) fn sent(&mut self, message: &Value) -> Result<(), Violation> {
+    pub(super) fn sent(&mut self, message: &Message) -> Result<(), Violation> {
         self.note_own_entries(message);
 
         let updated = message["updated"].as_u64().unwrap_or_default();
         let timestamp = message["timestamp"].as_u64().unwrap_or_default();
         self.check_period(updated, timestamp)?;
 
-        if message["type"] == "PONG" {
+        if message.kind.is_pong() {
             let metadata = &message["data"]["metadata"];
             self.check_given_metadata(updated, metadata)?;
             self.check_reason_for_change(updated, metadata)?;
@@ -272,8 +272,8 @@ mod tests {
     use super::*;
     use crate::spec::message::{entry, envelope};
 
-    fn pong(updated: u64, timestamp: u64, data: Value) -> Value {
-        envelope("PONG", "n", ([127, 0, 0, 1], 1).into(), updated, timestamp, data)
+    fn pong(updated: u64, timestamp: u64, data: Value) -> Message {
+        Message::new(envelope("PONG", "n", ([127, 0, 0, 1], 1).into(), updated, timestamp, data))
     }
 
     /// Returns what the answers of a node that was given `{"a":1}` violate. Each answer has an

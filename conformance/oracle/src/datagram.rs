@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::frame::{self, Frame, MAX_TEXT_SIZE};
 use super::pattern::short;
 use super::sealed::{self, Keyring, Plain};
-use super::{Decoded, Extensions, json_equal};
+use super::{Decoded, Extensions, Message, MessageKind, json_equal};
 use crate::verdict::Violation;
 
 /// zlib's default level.
@@ -59,8 +59,8 @@ impl Default for Sender {
 pub struct Judged {
     /// Its frame.
     pub frame: Frame,
-    /// The message, in the form of chapter 10.
-    pub message: Value,
+    /// The message.
+    pub message: Message,
     /// The fields that chapters 17 and 18 add to the envelope.
     pub extensions: Extensions,
     /// A SHOULD that it violates.
@@ -106,7 +106,7 @@ struct Accepted {
     text: Vec<u8>,
     /// The text as JSON, including the fields that are not part of the meaning.
     parsed: Value,
-    message: Value,
+    message: Message,
 }
 
 /// Decodes a datagram as a receiver does, and blames its sender for anything rejected or skipped.
@@ -212,13 +212,12 @@ fn unseal<'a>(
 /// an item of it, for this reason. The requirement that names the reason is about receivers.
 fn rule_for_senders(reason: &str, message: &Value) -> &'static str {
     let kind = message["type"].as_str().unwrap_or_default();
-    let is_request = kind == "SYNC" && !message["data"]["digests"].is_null();
     let (group, detail) = reason.split_once('.').unwrap_or_default();
     match (group, detail, kind) {
         ("json", ..) => "MGP1-JSN-009",
         ("version" | "cluster" | "envelope", ..) => "MGP1-ENV-001",
         ("entry", ..) => "MGP1-STO-005",
-        ("body", _, "SYNC") if is_request => "MGP1-SYN-001",
+        ("body", _, "SYNC") if MessageKind::of_json(message).is_sync_request() => "MGP1-SYN-001",
         ("body", "prefix", _) => "MGP1-SYN-002",
         ("body", _, "SYNC") => "MGP1-SYN-003",
         ("body", "metadata", _) => "MGP1-MSG-004",
@@ -264,10 +263,10 @@ fn check_envelope(
 }
 
 /// Checks that a PONG has its sender's metadata, and that no heartbeat names the sender.
-fn check_body(message: &Value, sender: &Sender) -> Result<(), Violation> {
+fn check_body(message: &Message, sender: &Sender) -> Result<(), Violation> {
     let data = &message["data"];
     if let Some(metadata) = &sender.metadata
-        && message["type"] == "PONG"
+        && message.kind.is_pong()
         && !json_equal(metadata, &data["metadata"])
     {
         let actual = data["metadata"].to_string();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use serde_json::Value;
+use crate::Message;
 
 /// A network can duplicate this many datagrams even in the shortest conversation.
 const MIN_ALLOWANCE: usize = 2;
@@ -27,9 +27,9 @@ struct SentProbe {
 
 impl Duplicates {
     /// Notes a message of the node, and returns whether it is a copy of an earlier probe.
-    pub(super) fn is_copy_of_probe(&mut self, to: SocketAddr, message: &Value) -> bool {
+    pub(super) fn is_copy_of_probe(&mut self, to: SocketAddr, message: &Message) -> bool {
         let Some(id) = message["data"]["pingId"].as_str() else { return false };
-        if message["type"] == "PONG" {
+        if message.kind.is_pong() {
             return false;
         }
 

@@ -6,7 +6,7 @@ use super::fields::{MAX_INTEGER, MAX_NODE_ID, MAX_PING_ID, integer, is_name, opt
 use super::frame::Frame;
 use super::message::{TYPES, keep};
 use super::store::Entry;
-use super::{Decoded, frame, json as text, message};
+use super::{Decoded, Message, frame, json as text, message};
 
 /// How one dialect names its fields, and in which frame it answers.
 struct Dialect {
@@ -106,7 +106,7 @@ fn read(top: &Map<String, Value>) -> Option<Decoded> {
         "protocolVersion": 0, "dialect": dialect.name, "type": kind, "senderId": sender,
         "timestamp": timestamp, "data": data,
     });
-    Some(Decoded::Accepted { message, skipped })
+    Some(Decoded::Accepted { message: Message::new(message), skipped })
 }
 
 impl Dialect {
@@ -157,7 +157,7 @@ pub(super) fn check_answer(
         && sorted_names(&value) == dialect.answer_members
         && sorted_names(&value["data"]) == [dialect.ping_id]
         && value["data"][dialect.ping_id] == probe["data"]["pingId"]
-        && message["type"] == "PONG"
+        && message.kind.is_pong()
         && message["dialect"] == probe["dialect"]
         && id.is_none_or(|id| message["senderId"] == id);
     if is_right { Ok(value) } else { Err(expected()) }

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use serde_json::Value;
 
 use super::datagram::{Judged, beginning};
-use super::{Decoded, Extensions, decode, frame, legacy, sealed};
+use super::{Decoded, Extensions, Message, decode, frame, legacy, sealed};
 use crate::verdict::Violation;
 
 /// The messages of other protocol versions that a node has received.
@@ -72,6 +72,7 @@ impl LegacyTraffic {
 
         self.pings.remove(place);
         let message = result
+            .map(Message::new)
             .map_err(|expected| Violation::proven("MGP1-LEG-005", expected, beginning(datagram)))?;
         let (frame, _) = frame::text_of(datagram).expect("it was decoded");
         Ok(Some(Judged { frame, message, extensions: Extensions::default(), advice: None }))

@@ -48,17 +48,42 @@ pub use extensions::{Extensions, LeaseItem};
 pub use fields::{MAX_INTEGER, integer, is_name};
 pub use legacy::decode as decode_legacy;
 pub use message::{address, heartbeat};
+pub use message_kind::MessageKind;
 pub use ping_ids::varying_bits;
 pub use sealed::{Key, Keyring, Plain};
 pub use traffic::TrafficChecker;
+
+/// A message that the decoder has accepted. It dereferences to its JSON, so `message["data"]` reads
+/// a field. The default stands for no message, and its JSON is null.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Message {
+    /// Its narrowest kind.
+    pub kind: MessageKind,
+    /// Its fields, in the form of chapter 10.
+    pub json: Value,
+}
+
+impl Message {
+    fn new(json: Value) -> Self {
+        Self { kind: MessageKind::of_json(&json), json }
+    }
+}
+
+impl std::ops::Deref for Message {
+    type Target = Value;
+
+    fn deref(&self) -> &Value {
+        &self.json
+    }
+}
 
 /// The result of decoding a datagram (chapter 10).
 #[derive(Debug, Clone, PartialEq)]
 pub enum Decoded {
     /// A message.
     Accepted {
-        /// Its fields, in the form of chapter 10.
-        message: Value,
+        /// Its kind and its fields.
+        message: Message,
         /// The skipped items: objects with `name` and `reason`.
         skipped: Vec<Value>,
     },
@@ -74,18 +99,28 @@ impl Decoded {
     pub fn to_value(&self) -> Value {
         match self {
             Decoded::Accepted { message, skipped } => {
-                json!({"verdict": "accepted", "message": message, "skipped": skipped})
+                json!({"verdict": "accepted", "message": message.json, "skipped": skipped})
             }
             Decoded::Rejected { reason } => json!({"verdict": "rejected", "reason": reason}),
         }
     }
 
     /// The message, if it was accepted.
-    pub fn message(&self) -> Option<&Value> {
+    pub fn message(&self) -> Option<&Message> {
         match self {
             Decoded::Accepted { message, .. } => Some(message),
             Decoded::Rejected { .. } => None,
         }
+    }
+
+    /// The kind of the message, or `Any` if it was rejected.
+    pub fn kind(&self) -> MessageKind {
+        self.message().map_or_default(MessageKind::of)
+    }
+
+    /// The fields of the message, or null if it was rejected.
+    pub fn json(&self) -> &Value {
+        self.message().map_or(&Value::Null, |message| &message.json)
     }
 }
 

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::fields::{MAX_CLUSTER, MAX_NODE_ID, MAX_PING_ID, integer, is_name, optional};
 use super::store::Entry;
-use super::{Decoded, canonical, utf16_order};
+use super::{Decoded, Message, canonical, utf16_order};
 
 /// The types of chapter 5.
 pub(super) const TYPES: [&str; 5] = ["GOSSIP", "PING", "PONG", "MEMBERSHIP", "SYNC"];
@@ -64,7 +64,7 @@ pub(super) fn meaning(text: &Value) -> Validated<Decoded> {
         "updated": updated, "timestamp": timestamp,
     });
     message["data"] = data;
-    Ok(Decoded::Accepted { message, skipped })
+    Ok(Decoded::Accepted { message: Message::new(message), skipped })
 }
 
 /// Validates the fields of `data` that the type defines (MGP1-MSG-001 and MGP1-MSG-002). The order

@@ -1,9 +1,14 @@
 //! The kinds of messages that the rules tell apart, which are finer than a message's `type`.
 
+use std::fmt;
+
 use serde_json::Value;
 
-/// What a message is for. `Any`, `Gossip` and `Sync` each cover several other kinds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+use crate::Message;
+
+/// What a message is for. `Any`, `Gossip` and `Sync` each cover several other kinds, so a
+/// decoded message never has them. `Any` is also the kind of a datagram without a message.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MessageKind {
     Ping,
     Pong,
@@ -16,14 +21,20 @@ pub enum MessageKind {
     SyncResponse,
     Sync,
     Membership,
+    #[default]
     Any,
 }
 
 impl MessageKind {
     /// Returns the narrowest kind of a message.
-    pub fn of(message: &Value) -> Self {
-        let has = |field: &str| Some(!message["data"][field].is_null());
-        Self::with(message["type"].as_str(), has("pingId"), has("digests"))
+    pub fn of(message: &Message) -> Self {
+        message.kind
+    }
+
+    /// Returns the narrowest kind of a JSON object with the fields of a message.
+    pub fn of_json(fields: &Value) -> Self {
+        let has = |field: &str| Some(!fields["data"][field].is_null());
+        Self::with(fields["type"].as_str(), has("pingId"), has("digests"))
     }
 
     /// Returns the narrowest kind that follows from what is known about a message.
@@ -42,13 +53,76 @@ impl MessageKind {
         }
     }
 
-    /// Returns whether a message is of this kind.
-    pub fn covers(self, message: &Value) -> bool {
-        match (self, Self::of(message)) {
-            (Self::Any, _)
-            | (Self::Gossip, Self::GossipProbe | Self::Broadcast)
-            | (Self::Sync, Self::SyncRequest | Self::SyncResponse) => true,
-            (wanted, actual) => wanted == actual,
+    /// Returns whether this kind includes the kind of a message.
+    pub fn covers(self, actual: Self) -> bool {
+        match self {
+            Self::Any => true,
+            Self::Gossip => actual.is_gossip(),
+            Self::Sync => actual.is_sync(),
+            wanted => wanted == actual,
+        }
+    }
+
+    pub fn is_ping(self) -> bool {
+        self == Self::Ping
+    }
+
+    pub fn is_pong(self) -> bool {
+        self == Self::Pong
+    }
+
+    pub fn is_gossip(self) -> bool {
+        matches!(self, Self::Gossip | Self::GossipProbe | Self::Broadcast)
+    }
+
+    pub fn is_broadcast(self) -> bool {
+        self == Self::Broadcast
+    }
+
+    pub fn is_sync(self) -> bool {
+        matches!(self, Self::Sync | Self::SyncRequest | Self::SyncResponse)
+    }
+
+    pub fn is_sync_request(self) -> bool {
+        self == Self::SyncRequest
+    }
+
+    pub fn is_sync_response(self) -> bool {
+        self == Self::SyncResponse
+    }
+
+    pub fn is_leave(self) -> bool {
+        self == Self::Membership
+    }
+
+    /// Returns whether this is a PING, or a GOSSIP with a `pingId`.
+    pub fn is_probe(self) -> bool {
+        matches!(self, Self::Ping | Self::GossipProbe)
+    }
+
+    /// Returns whether this is a PONG or a SYNC response, which no timer sends.
+    pub fn is_reply(self) -> bool {
+        matches!(self, Self::Pong | Self::SyncResponse)
+    }
+
+    /// Returns the `type` of such a message, or the empty string for `Any`.
+    pub fn type_name(self) -> &'static str {
+        match self {
+            Self::Ping => "PING",
+            Self::Pong => "PONG",
+            Self::GossipProbe | Self::Broadcast | Self::Gossip => "GOSSIP",
+            Self::SyncRequest | Self::SyncResponse | Self::Sync => "SYNC",
+            Self::Membership => "MEMBERSHIP",
+            Self::Any => "",
+        }
+    }
+
+    /// Returns the `type`, and for a SYNC also whether it is a request or a response.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::SyncRequest => "SYNC request",
+            Self::SyncResponse => "SYNC response",
+            _ => self.type_name(),
         }
     }
 
@@ -66,16 +140,18 @@ impl MessageKind {
 
     fn words(self) -> (&'static str, &'static str) {
         match self {
-            Self::Ping => ("PING", ""),
-            Self::Pong => ("PONG", ""),
             Self::GossipProbe => ("GOSSIP", " with a pingId"),
             Self::Broadcast => ("GOSSIP", " without a pingId"),
-            Self::Gossip => ("GOSSIP", ""),
-            Self::SyncRequest => ("SYNC request", ""),
-            Self::SyncResponse => ("SYNC response", ""),
-            Self::Sync => ("SYNC", ""),
             Self::Membership => ("MEMBERSHIP message", ""),
             Self::Any => ("datagram", ""),
+            _ => (self.name(), ""),
         }
+    }
+}
+
+impl fmt::Display for MessageKind {
+    /// Writes the `type` of such a message.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.type_name())
     }
 }

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::verdict::Violation;
+use crate::verdict::{MessageKind, Violation};
 
 /// The alphabet has 66 characters, so the ids of up to this length hold under 9% of 2^64 values.
 const MAX_SHORT_LENGTH: usize = 10;
@@ -21,23 +21,23 @@ pub(super) struct PingIds {
     sample: Vec<String>,
     /// The number of short ids in a row, by message type, because each type can have its own
     /// generator.
-    short_series: BTreeMap<String, usize>,
+    short_series: BTreeMap<MessageKind, usize>,
 }
 
 impl PingIds {
     /// Notes the new id of a probe of this type, and checks the series that it completes.
-    pub(super) fn add(&mut self, kind: &str, id: &str) -> Result<(), Violation> {
+    pub(super) fn add(&mut self, kind: MessageKind, id: &str) -> Result<(), Violation> {
         self.check_length(kind, id)?;
         self.check_variation(id)
     }
 
-    fn check_length(&mut self, kind: &str, id: &str) -> Result<(), Violation> {
+    fn check_length(&mut self, kind: MessageKind, id: &str) -> Result<(), Violation> {
         if id.len() > MAX_SHORT_LENGTH {
-            self.short_series.remove(kind);
+            self.short_series.remove(&kind);
             return Ok(());
         }
 
-        let count = self.short_series.entry(kind.to_owned()).or_default();
+        let count = self.short_series.entry(kind).or_default();
         *count += 1;
         if *count < SHORT_SERIES {
             return Ok(());
@@ -94,7 +94,7 @@ mod tests {
         let mut ids = PingIds::default();
         for number in 0..400 {
             let length = if number % 16 == 0 { 3 } else { 16 };
-            assert_eq!(ids.add("PING", &random_id(number, length)), Ok(()));
+            assert_eq!(ids.add(MessageKind::Ping, &random_id(number, length)), Ok(()));
         }
     }
 
@@ -102,8 +102,8 @@ mod tests {
     fn ids_that_are_always_short_in_one_type_of_probe_are_a_violation() {
         let mut ids = PingIds::default();
         let first_failure = (1..100).find(|number| {
-            ids.add("PING", &random_id(*number, 16)).unwrap();
-            ids.add("GOSSIP", &random_id(*number, 10)).is_err()
+            ids.add(MessageKind::Ping, &random_id(*number, 16)).unwrap();
+            ids.add(MessageKind::GossipProbe, &random_id(*number, 10)).is_err()
         });
         assert_eq!(first_failure, Some(SHORT_SERIES));
     }
@@ -111,7 +111,8 @@ mod tests {
     #[test]
     fn a_padded_counter_is_a_violation() {
         let mut ids = PingIds::default();
-        let is_refused = |counter: usize| ids.add("PING", &format!("{counter:016x}")).is_err();
+        let is_refused =
+            |counter: usize| ids.add(MessageKind::Ping, &format!("{counter:016x}")).is_err();
         assert!((0..SAMPLE_SIZE).any(is_refused));
     }
 }

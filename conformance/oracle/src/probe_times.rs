@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 
-use crate::verdict::Violation;
+use crate::verdict::{MessageKind, Violation};
 
 /// For how many `gossipInterval`s a probe is kept.
 const KEPT_INTERVALS: u64 = 4;
@@ -31,11 +31,16 @@ impl ProbeTimes {
     }
 
     /// Notes a probe of this type, and checks the rate of probes to its address.
-    pub(super) fn add(&mut self, to: SocketAddr, kind: &str, at: u64) -> Result<(), Violation> {
+    pub(super) fn add(
+        &mut self,
+        to: SocketAddr,
+        kind: MessageKind,
+        at: u64,
+    ) -> Result<(), Violation> {
         let kept_for = KEPT_INTERVALS * self.gossip_interval;
         let probes = self.probes.entry(to).or_default();
         probes.retain(|probe| at.abs_diff(probe.at) < kept_for);
-        probes.push(Probe { at, is_ping: kind == "PING" });
+        probes.push(Probe { at, is_ping: kind.is_ping() });
 
         // Half an interval has room for one probe and the periodic GOSSIP.
         let half = self.gossip_interval / 2;

@@ -19,7 +19,7 @@ use super::legacy_traffic::LegacyTraffic;
 use super::ping_ids::PingIds;
 use super::probe_times::{ProbeTimes, ports_of_host};
 use super::store::path;
-use super::{Decoded, Extensions, Key, decode, sealed};
+use super::{Decoded, Extensions, Key, Message, MessageKind, decode, sealed};
 use crate::model::history::History;
 use crate::verdict::Violation;
 
@@ -200,7 +200,7 @@ impl TrafficChecker {
     }
 
     /// Notes a decoded datagram that the node received.
-    pub fn received_message(&mut self, from: SocketAddr, message: &Value) {
+    pub fn received_message(&mut self, from: SocketAddr, message: &Message) {
         let ping_id = message["data"]["pingId"].as_str();
         let rejected_by = if message["protocolVersion"] == 0 {
             self.answered.insert(from);
@@ -220,18 +220,18 @@ impl TrafficChecker {
             return;
         }
 
-        match (message["type"].as_str(), ping_id) {
+        match (message.kind, ping_id) {
             // The `pingId` proves the address, whatever the source is (MGP1-NET-002).
-            (Some("PONG"), Some(id)) => {
+            (MessageKind::Pong, Some(id)) => {
                 let probed = self.probes.get(id).filter(|to| message["address"] == to.to_string());
                 self.answered.extend(probed);
             }
-            (Some("SYNC"), _) => self.note_named_prefixes(from, message),
+            (kind, _) if kind.is_sync() => self.note_named_prefixes(from, message),
             _ if self.has_left => {}
-            (Some("PING"), Some(_)) if message["protocolVersion"] == 0 => {
+            (MessageKind::Ping, Some(_)) if message["protocolVersion"] == 0 => {
                 self.legacy.note_ping(from, message);
             }
-            (Some("PING" | "GOSSIP"), Some(id)) => self.received_probes.add(id, from, message),
+            (kind, Some(id)) if kind.is_probe() => self.received_probes.add(id, from, message),
             _ => {}
         }
     }
@@ -289,7 +289,7 @@ impl TrafficChecker {
     }
 
     /// Follows the node's `updated` and metadata.
-    fn follow_identity(&mut self, message: &Value) -> Result<(), Violation> {
+    fn follow_identity(&mut self, message: &Message) -> Result<(), Violation> {
         if let Some(application) = &mut self.application {
             return application.sent(message);
         }
@@ -300,7 +300,7 @@ impl TrafficChecker {
 
         // Within the millisecond of `updated`, the metadata can change again without a new value.
         let is_settled = message["timestamp"] != message["updated"];
-        if !self.is_complete && is_settled && message["type"] == "PONG" {
+        if !self.is_complete && is_settled && message.kind.is_pong() {
             self.sender.metadata.get_or_insert_with(|| message["data"]["metadata"].clone());
         }
         Ok(())
@@ -328,20 +328,19 @@ impl TrafficChecker {
         judged: &Judged,
         at: u64,
     ) -> Result<(), Violation> {
-        let kind = judged.message["type"].as_str().unwrap_or_default();
+        let kind = judged.message.kind;
         let data = &judged.message["data"];
         self.check_destination(to, kind)?;
         self.check_prefix(to, kind, data)?;
 
-        let is_broadcast = kind == "GOSSIP" && data["pingId"].is_null();
-        if is_broadcast
+        if kind.is_broadcast()
             && self.sender.keyring.is_none()
             && let Some(pacing) = &mut self.broadcast_pacing
         {
             pacing.check(at, &judged.message)?;
         }
         match (kind, data["pingId"].as_str()) {
-            ("PONG", Some(id)) => self.check_answer(to, id, data)?,
+            (MessageKind::Pong, Some(id)) => self.check_answer(to, id, data)?,
             (_, Some(id)) => self.check_probe(to, id, kind, at)?,
             _ => {}
         }
@@ -349,13 +348,13 @@ impl TrafficChecker {
     }
 
     /// Checks that the node may send this type of message to this address now.
-    fn check_destination(&self, to: SocketAddr, kind: &str) -> Result<(), Violation> {
-        if self.has_left && kind != "MEMBERSHIP" {
+    fn check_destination(&self, to: SocketAddr, kind: MessageKind) -> Result<(), Violation> {
+        if self.has_left && !kind.is_leave() {
             let expected = "nothing after the leave messages";
             return Err(Violation::proven("MGP1-LIV-019", expected, format!("a {kind} to {to}")));
         }
 
-        if !matches!(kind, "PING" | "PONG") && self.is_complete && !self.answered.contains(&to) {
+        if !kind.is_ping() && !kind.is_pong() && self.is_complete && !self.answered.contains(&to) {
             let expected =
                 format!("only PING and PONG to {to}, which has not answered a probe of this node");
             return Err(Violation::proven("MGP1-DIS-007", expected, format!("a {kind}")));
@@ -364,7 +363,12 @@ impl TrafficChecker {
     }
 
     /// Checks the entries and the reason of a SYNC whose prefix is not empty.
-    fn check_prefix(&self, to: SocketAddr, kind: &str, data: &Value) -> Result<(), Violation> {
+    fn check_prefix(
+        &self,
+        to: SocketAddr,
+        kind: MessageKind,
+        data: &Value,
+    ) -> Result<(), Violation> {
         let prefix = data["prefix"].as_str().unwrap_or_default();
         if prefix.is_empty() {
             return Ok(());
@@ -376,8 +380,9 @@ impl TrafficChecker {
             return Err(Violation::proven("MGP1-SYN-003", expected, format!("the key {key:?}")));
         }
 
-        let is_request = kind == "SYNC" && !data["digests"].is_null();
-        if is_request && self.is_complete && !self.named_prefixes.contains(&(to, prefix.to_owned()))
+        if kind.is_sync_request()
+            && self.is_complete
+            && !self.named_prefixes.contains(&(to, prefix.to_owned()))
         {
             let expected = "requests for the empty prefix, and for those that `more` named";
             return Err(Violation::proven("MGP1-SYN-001", expected, format!("one for {prefix:?}")));
@@ -405,7 +410,7 @@ impl TrafficChecker {
     /// is then a member, so what the node sends to it must not count as further violations.
     fn note_faulty_probe(&mut self, to: SocketAddr, datagram: &[u8]) {
         let decoded = decode(&sealed::readable(datagram));
-        let probe = decoded.message().filter(|message| message["type"] != "PONG");
+        let probe = decoded.message().filter(|message| message.kind.is_probe());
         if let Some(id) = probe.and_then(|probe| probe["data"]["pingId"].as_str()) {
             self.probes.insert(id.to_owned(), to);
         }
@@ -456,7 +461,7 @@ impl TrafficChecker {
         &mut self,
         to: SocketAddr,
         id: &str,
-        kind: &str,
+        kind: MessageKind,
         at: u64,
     ) -> Result<(), Violation> {
         if self.probes.insert(id.to_owned(), to).is_some() {
@@ -467,7 +472,7 @@ impl TrafficChecker {
         self.probe_times.add(to, kind, at)?;
 
         let has_no_member = || self.answered.range(ports_of_host(to)).next().is_none();
-        if self.is_complete && kind == "PING" && !self.seeds.contains(&to) && has_no_member() {
+        if self.is_complete && kind.is_ping() && !self.seeds.contains(&to) && has_no_member() {
             self.probe_times.check_host(to, at, &self.seeds)?;
         }
         Ok(())

@@ -115,7 +115,7 @@ impl Codec {
 }
 
 fn meaning_of(message: &Value) -> Value {
-    oracle::decode(message.to_string().as_bytes()).message().expect("a valid message").clone()
+    oracle::decode(message.to_string().as_bytes()).message().expect("a valid message").json.clone()
 }
 
 /// Checks an encoder's response. It has a datagram that follows the rules for senders and has this

@@ -12,7 +12,7 @@ use conformance_runner::implementation::Adapter;
 use conformance_runner::implementation::reference::Reference;
 use conformance_runner::implementation::test_paths::in_checkout;
 use conformance_runner::oracle::frame;
-use conformance_runner::verdict::CaseError;
+use conformance_runner::verdict::{CaseError, MessageKind};
 use conformance_runner::virtual_time::{AdapterNode, Effects, Now, SentDatagram, WALL};
 use serde_json::{Value, json};
 
@@ -151,11 +151,11 @@ impl Network {
 
 fn kind_of(datagram: &SentDatagram) -> &str {
     match datagram.kind() {
-        "GOSSIP" if datagram.is_probe() => "GOSSIP probe",
-        "GOSSIP" => "GOSSIP broadcast",
-        "SYNC" if datagram.is_request() => "SYNC request",
-        "SYNC" => "SYNC response",
-        other => other,
+        MessageKind::GossipProbe => "GOSSIP probe",
+        MessageKind::Broadcast => "GOSSIP broadcast",
+        MessageKind::SyncRequest => "SYNC request",
+        MessageKind::SyncResponse => "SYNC response",
+        other => other.type_name(),
     }
 }
 

@@ -107,7 +107,7 @@ impl Narrator {
         }
 
         let reply = oracle::decode(&sealed::readable(&bytes_of(body)));
-        if reply.message().is_some_and(|message| message["type"] == "PONG") {
+        if reply.kind().is_pong() {
             let predicate = "gets a probe, and sends its first automatic PONG";
             journal::listed(|| self.journal.note_shared(&from.to_string(), predicate));
         }

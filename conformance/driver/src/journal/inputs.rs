@@ -97,7 +97,7 @@ impl<'a> Senders<'a> {
                 peer.map_or(input.from.to_string(), |(name, _)| self.name(input.from, name));
             let datagram = values::datagram(&input.bytes, None, None);
             let decoded = oracle::decode(&sealed::readable(&input.bytes));
-            let data = decoded.message().map_or(&Value::Null, |message| &message["data"]);
+            let data = &decoded.json()["data"];
             return step(None, format!("{sender} sends{to} {datagram}")).with_entries_of(data);
         };
 

@@ -66,7 +66,7 @@ impl TimelineRunner<'_> {
 
     fn is_first_probe(&self, sent: &SentDatagram) -> bool {
         let Some(FirstProbes { at_ms, to }) = &self.playback.first_probes else { return false };
-        sent.kind() == "PING" && sent.at <= *at_ms && to.contains(&sent.to)
+        sent.kind().is_ping() && sent.at <= *at_ms && to.contains(&sent.to)
     }
 
     /// Completes the violation with which a step of a vector has ended.

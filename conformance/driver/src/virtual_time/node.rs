@@ -10,10 +10,10 @@ use crate::checks::{self, Evidence};
 use crate::oracle::frame::Frame;
 use crate::oracle::pattern::short;
 use crate::oracle::reasons::requirement_of;
-use crate::oracle::{Extensions, Keyring, Plain, Sender, TrafficChecker};
+use crate::oracle::{Extensions, Keyring, Message, Plain, Sender, TrafficChecker};
 use crate::spec::parameters;
 use crate::spec::requirements::RequirementId;
-use crate::verdict::{CaseError, Direction, LoggedDatagram, Violation};
+use crate::verdict::{CaseError, Direction, LoggedDatagram, MessageKind, Violation};
 
 /// The two clocks of a node, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,36 +35,26 @@ pub struct SentDatagram {
     pub bytes: Vec<u8>,
     /// Its frame.
     pub frame: Frame,
-    /// The message, in the form of chapter 10; null if the node's traffic is not checked.
-    pub message: Value,
+    /// The message; the default if the node's traffic is not checked.
+    pub message: Message,
     /// Its `run`, `lease` and `leases`; empty if the node's traffic is not checked.
     pub extensions: Extensions,
 }
 
 impl SentDatagram {
-    /// The type of the message.
-    pub fn kind(&self) -> &str {
-        self.message["type"].as_str().unwrap_or_default()
+    /// The kind of the message.
+    pub fn kind(&self) -> MessageKind {
+        self.message.kind
     }
 
     /// Whether it is a PING, or a GOSSIP with a `pingId`.
     pub fn is_probe(&self) -> bool {
-        self.kind() != "PONG" && !self.message["data"]["pingId"].is_null()
-    }
-
-    /// Whether it is a SYNC request.
-    pub fn is_request(&self) -> bool {
-        self.message["data"]["digests"].is_object()
-    }
-
-    /// Whether it is a PONG or a SYNC response, which no timer sends.
-    fn is_reply(&self) -> bool {
-        self.kind() == "PONG" || (self.kind() == "SYNC" && !self.is_request())
+        self.kind().is_probe()
     }
 
     /// Whether it is a SYNC request for the empty prefix.
     pub fn starts_exchange(&self) -> bool {
-        self.is_request() && self.message["data"]["prefix"] == ""
+        self.kind().is_sync_request() && self.message["data"]["prefix"] == ""
     }
 }
 
@@ -237,7 +227,7 @@ impl AdapterNode {
         // the cause of a probe only if a tick has just run them.
         let has_run_timers = self.last_tick == Some(now);
         let is_caused =
-            |sent: &&SentDatagram| sent.is_reply() || (has_run_timers && sent.is_probe());
+            |sent: &&SentDatagram| sent.kind().is_reply() || (has_run_timers && sent.is_probe());
 
         let effects = self.call(adapter, now, "datagram", body)?;
         let Some(checker) = &mut self.checker else { return Ok(effects) };
@@ -360,7 +350,7 @@ impl AdapterNode {
             let sent = self.check_sent(now, to, bytes)?;
             // MGP1-LIV-019 forbids other messages only after the first leave message.
             if op == "leave"
-                && sent.kind() == "MEMBERSHIP"
+                && sent.kind().is_leave()
                 && let Some(checker) = &mut self.checker
             {
                 checker.leaves();
@@ -386,7 +376,7 @@ impl AdapterNode {
                 })?;
                 (checked.frame, checked.message, checked.extensions)
             }
-            None => (Frame::Raw, Value::Null, Extensions::default()),
+            None => (Frame::Raw, Message::default(), Extensions::default()),
         };
         Ok(SentDatagram { at: now.mono, to, bytes, frame, message, extensions })
     }

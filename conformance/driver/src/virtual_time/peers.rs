@@ -159,12 +159,12 @@ fn reply_of(peer: &PeerSpec, sent: &SentDatagram) -> Option<(&'static str, Value
     let asked = &sent.message["data"];
     if sent.is_probe() {
         let mut data = json!({"pingId": asked["pingId"], "metadata": peer.metadata});
-        if sent.kind() == "GOSSIP" {
+        if sent.kind().is_gossip() {
             data["heartbeats"] = json!({});
         }
         return Some(("PONG", data));
     }
-    if !sent.is_request() {
+    if !sent.kind().is_sync_request() {
         return None;
     }
 

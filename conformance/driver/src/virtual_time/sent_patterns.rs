@@ -237,7 +237,7 @@ impl<'a> Matches<'a> {
 pub fn flattened(sent: &SentDatagram) -> Value {
     let mut fields = sent.extensions.added_to(&sent.message);
     // A PONG with an empty `localData` has no entries, just like a PONG without the field.
-    if sent.message["type"] == "PONG" && sent.message["data"]["localData"] == json!({}) {
+    if sent.kind().is_pong() && sent.message["data"]["localData"] == json!({}) {
         fields["data"].as_object_mut().and_then(|data| data.remove("localData"));
     }
 
@@ -311,7 +311,8 @@ fn closest(conditions: &[Condition], sent: &[Value]) -> Option<(usize, String)> 
     let candidates = sent.iter().map(|sent| unmet(conditions, sent)).enumerate().rev();
     let candidates = candidates.filter(|(_, unmet)| !unmet.iter().copied().any(is_headline));
     let kind = kind_of(conditions);
-    let candidates = candidates.filter(|(index, _)| kind.covers(&sent[*index]));
+    let candidates =
+        candidates.filter(|(index, _)| kind.covers(MessageKind::of_json(&sent[*index])));
     let (index, unmet) = candidates.min_by_key(|(_, unmet)| unmet.len())?;
     let similar = describe_sent(&sent[index], &unmet);
     Some((index, format!("none with those values; the most similar was {similar}")))
@@ -342,8 +343,7 @@ pub fn count_messages(sent: impl IntoIterator<Item = (MessageKind, SocketAddr)>)
 /// Returns the explanation for `Expectation::some_or` if none of these datagrams is the wanted one.
 pub fn sent_instead(sent: &[SentDatagram]) -> impl FnOnce(&mut Violation) {
     move |violation| {
-        let kinds =
-            count_messages(sent.iter().map(|sent| (MessageKind::of(&sent.message), sent.to)));
+        let kinds = count_messages(sent.iter().map(|sent| (sent.kind(), sent.to)));
         violation.actual = match sent.first() {
             Some(first) => format!("none; from {} ms on, the node sent {kinds}", first.at),
             None => "none, and no other datagram either".to_owned(),
@@ -354,7 +354,7 @@ pub fn sent_instead(sent: &[SentDatagram]) -> impl FnOnce(&mut Violation) {
 /// Says what the node has sent since the last `expect`.
 fn summary(sightings: &[Sighting<'_>]) -> String {
     let sent = sightings.iter().map(|sighting| sighting.datagram);
-    let sent = count_messages(sent.map(|sent| (MessageKind::of(&sent.message), sent.to)));
+    let sent = count_messages(sent.map(|sent| (sent.kind(), sent.to)));
     // In real time, a datagram just outside the period gets the benefit of the doubt.
     let is_exact = sightings.iter().all(|sighting| sighting.is_certain);
     let when = if is_exact { "in" } else { "in or close to" };

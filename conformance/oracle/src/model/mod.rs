@@ -41,7 +41,7 @@ use self::config::Config;
 use self::duty::Duty;
 pub use self::finding::{Check, Finding};
 use self::ledger::Ledger;
-pub use self::observation::{Input, Message, MessageType, Response, Sent, State};
+pub use self::observation::{Input, Message, Response, Sent, State};
 pub use self::reads::{Changes, Reads};
 use self::state::node::Node;
 use self::steps::Step;

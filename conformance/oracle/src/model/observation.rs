@@ -8,9 +8,8 @@ use serde_json::{Map, Value};
 use super::spelling::is_indented;
 use super::stored::{Entries, Stored};
 use super::time::Time;
-use crate::fields::MAX_PING_ID;
 use crate::store::Entry;
-use crate::{Decoded, Extensions, canonical, frame, is_name, json, message};
+use crate::{Decoded, Extensions, MessageKind, canonical, frame, json, message};
 
 /// A request to the node, other than `leave`.
 #[derive(Debug, Clone, PartialEq)]
@@ -137,50 +136,6 @@ fn stored_entries(listed: Map<String, Value>, known: &Entries) -> Result<Entries
     listed.into_iter().map(read).collect()
 }
 
-/// The type of a message.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MessageType {
-    /// A PING.
-    Ping,
-    /// A GOSSIP.
-    Gossip,
-    /// A PONG.
-    Pong,
-    /// A MEMBERSHIP message.
-    Membership,
-    /// A SYNC with `digests`.
-    Request,
-    /// A SYNC without `digests`.
-    Response,
-}
-
-impl MessageType {
-    /// The type of a valid message in the form of chapter 10.
-    fn of(meaning: &Value) -> Self {
-        match meaning["type"].as_str() {
-            Some("PING") => Self::Ping,
-            Some("GOSSIP") => Self::Gossip,
-            Some("PONG") => Self::Pong,
-            Some("MEMBERSHIP") => Self::Membership,
-            _ if meaning["data"]["digests"].is_object() => Self::Request,
-            _ => Self::Response,
-        }
-    }
-}
-
-impl std::fmt::Display for MessageType {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            MessageType::Ping => "PING",
-            MessageType::Gossip => "GOSSIP",
-            MessageType::Pong => "PONG",
-            MessageType::Membership => "MEMBERSHIP",
-            MessageType::Request => "SYNC request",
-            MessageType::Response => "SYNC response",
-        })
-    }
-}
-
 /// A message that the node sent.
 #[derive(Debug, Clone)]
 pub struct Sent {
@@ -190,11 +145,11 @@ pub struct Sent {
     pub message: Message,
 }
 
-/// A valid message.
+/// A decoded message, with its items in the form that the model computes with.
 #[derive(Debug, Clone)]
 pub struct Message {
-    /// Its type.
-    pub kind: MessageType,
+    /// Its kind.
+    pub kind: MessageKind,
     /// Its `pingId`, or the empty string.
     pub ping_id: String,
     /// Its `prefix`, or the empty string.
@@ -250,7 +205,7 @@ impl Message {
         };
 
         Ok(Self {
-            kind: MessageType::of(&meaning),
+            kind: meaning.kind,
             ping_id: string(&data["pingId"]),
             prefix: string(&data["prefix"]),
             id: string(&meaning["senderId"]),
@@ -274,13 +229,8 @@ impl Message {
         })
     }
 
-    /// Whether it is a PING, or a GOSSIP with a `pingId`.
-    pub fn is_probe(&self) -> bool {
-        self.kind != MessageType::Pong && is_name(&self.ping_id, MAX_PING_ID)
-    }
-
     /// Whether it is a GOSSIP with entries and without a `pingId`.
     pub(super) fn is_broadcast(&self) -> bool {
-        self.kind == MessageType::Gossip && !self.is_probe() && !self.entries.is_empty()
+        self.kind.is_broadcast() && !self.entries.is_empty()
     }
 }

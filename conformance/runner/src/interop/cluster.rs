@@ -3,14 +3,13 @@
 use std::io;
 use std::time::{Duration, Instant, SystemTime};
 
-use serde_json::Value;
-
 use super::Participant;
 use super::failure::StepFailure;
 use super::node::ProcessNode;
 use super::relay::{Record, Relay, Role};
 use crate::implementation::node::ready::swallowed_sigterm;
 use crate::implementation::{NodeProcess, NodeSettings, NotLaunched, Timing, shortage};
+use crate::oracle::Message;
 use crate::run::crash;
 use crate::udp::Timeout;
 
@@ -284,7 +283,7 @@ impl<'a> ProcessCluster<'a> {
         from: usize,
         since: SystemTime,
         is_wanted: impl Fn(Role) -> bool,
-    ) -> Vec<Value> {
+    ) -> Vec<Message> {
         let records = self.relay.records(|record| {
             record.from == Role::Node(from) && record.at >= since && is_wanted(record.to)
         });

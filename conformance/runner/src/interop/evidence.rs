@@ -13,7 +13,7 @@ use crate::journal::seal::name_broken_seal;
 use crate::observe::capture::Capture;
 use crate::observe::writer::pcap_of_packets;
 use crate::observe::{ObservedViolation, observe};
-use crate::oracle::{Keyring, Plain, Sender, check_datagram, sealed};
+use crate::oracle::{Keyring, Message, Plain, Sender, check_datagram, sealed};
 use crate::spec::parameters;
 use crate::spec::requirements::reason_not_to_judge;
 use crate::verdict::Basis;
@@ -102,7 +102,7 @@ fn capture(cluster: &ProcessCluster<'_>) -> Vec<u8> {
 /// Whether a datagram is a valid message without entries between a node and its observer. An
 /// observer polls much faster than a node gossips, which would mislead the checks of `observe`.
 fn is_polling(record: &Record) -> bool {
-    let has_no_entries = |message: serde_json::Value| {
+    let has_no_entries = |message: Message| {
         message["data"]["localData"].as_object().is_none_or(serde_json::Map::is_empty)
     };
     let is_between_nodes = matches!((record.from, record.to), (Role::Node(_), Role::Node(_)));

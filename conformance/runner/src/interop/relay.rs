@@ -13,12 +13,11 @@ use std::time::{Duration, SystemTime};
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use serde_json::Value;
 use tokio::net::UdpSocket;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::lock;
-use crate::oracle::{self, sealed};
+use crate::oracle::{self, Message, sealed};
 use crate::udp::LOCALHOST;
 
 /// The recording drops its oldest datagrams beyond this size, in case a node floods the relay.
@@ -77,7 +76,7 @@ pub struct Record {
 
 impl Record {
     /// Decodes the message, or returns `None` if the datagram is invalid.
-    pub fn message(&self) -> Option<Value> {
+    pub fn message(&self) -> Option<Message> {
         oracle::decode(&sealed::readable(&self.payload)).message().cloned()
     }
 }

@@ -15,7 +15,7 @@ use super::summary::CaptureSummary;
 use super::{ObservedNode, ObservedViolation};
 use crate::oracle::sealed::{self, Keyring, Plain};
 use crate::oracle::{
-    Decoded, Extensions, Sender, TrafficChecker, check_datagram, decode, frame, reasons,
+    Decoded, Extensions, Message, Sender, TrafficChecker, check_datagram, decode, frame, reasons,
 };
 use crate::spec::requirements::RequirementId;
 use crate::verdict::Violation;
@@ -87,9 +87,9 @@ impl CaptureChecker {
     }
 
     /// Checks a valid message, and reports the first violation in it.
-    pub(super) fn check_message(&mut self, datagram: &CapturedDatagram, message: &Value) {
+    pub(super) fn check_message(&mut self, datagram: &CapturedDatagram, message: &Message) {
         // The network can repeat a datagram so late that the capture has it twice.
-        if message["type"] != "PONG" {
+        if !message.kind.is_pong() {
             let is_first_copy = self.seen.insert(fingerprint(datagram));
             if !is_first_copy {
                 return;
@@ -144,8 +144,8 @@ impl CaptureChecker {
     }
 
     /// Returns a violation if this message answers a probe that its receiver had to reject.
-    fn accepted_probe(&self, datagram: &CapturedDatagram, message: &Value) -> Option<Violation> {
-        if message["type"] != "PONG" {
+    fn accepted_probe(&self, datagram: &CapturedDatagram, message: &Message) -> Option<Violation> {
+        if !message.kind.is_pong() {
             return None;
         }
         let id = message["data"]["pingId"].as_str()?;
@@ -272,14 +272,14 @@ impl ObservedNode {
     fn check_sent(
         &mut self,
         datagram: &CapturedDatagram,
-        message: &Value,
+        message: &Message,
         sender: Sender,
     ) -> Result<(), Violation> {
         let timestamp = message["timestamp"].as_u64().unwrap_or_default();
         self.follow_clock(datagram.at, timestamp);
 
         let has_left = self.left.is_some_and(|left| timestamp > left);
-        if message["type"] == "MEMBERSHIP" {
+        if message.kind.is_leave() {
             self.left = Some(timestamp);
         } else if has_left {
             self.checker.leaves();

@@ -59,7 +59,7 @@ fn skews(datagrams: &[CapturedDatagram]) -> Skews {
         let decoded = decode(&datagram.payload);
         let Some(message) = decoded.message() else { continue };
         let Some(id) = message["data"]["pingId"].as_str() else { continue };
-        if message["type"] == "PONG" {
+        if message.kind.is_pong() {
             answers.push(((datagram.to, datagram.from, id.to_owned()), datagram));
         } else {
             probes.insert((datagram.from, datagram.to, id.to_owned()), datagram);

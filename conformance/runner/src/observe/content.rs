@@ -7,11 +7,11 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::datagram::CapturedDatagram;
-use crate::oracle::{Decoded, decode, decode_legacy, frame, sealed};
+use crate::oracle::{Decoded, Message, decode, decode_legacy, frame, sealed};
 
 /// What a datagram contains.
 pub(super) enum Content {
-    Message(Value),
+    Message(Message),
     /// A datagram from a node that receivers must reject.
     Invalid,
     Legacy,

@@ -5,11 +5,11 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::oracle::json_equal;
 use crate::oracle::pattern::short;
 use crate::oracle::store::Entry;
+use crate::oracle::{Message, json_equal};
 use crate::spec::parameters;
 use crate::verdict::Violation;
 
@@ -55,13 +55,13 @@ impl ObservedEntries {
     pub(super) fn check(
         &mut self,
         node: SocketAddr,
-        message: &Value,
+        message: &Message,
         captured: Duration,
         gossip_interval: u64,
     ) -> Option<Violation> {
         // A node may go on gossiping a replaced entry while that entry is recent (chapter 7), which
         // is for three intervals and one tick.
-        let recent = if message["type"] == "SYNC" { 0 } else { gossip_interval * 13 / 4 };
+        let recent = if message.kind.is_sync() { 0 } else { gossip_interval * 13 / 4 };
         let timestamp = message["timestamp"].as_u64().unwrap_or_default();
         let now = Moment { timestamp, captured };
         let entries = message["data"]["localData"].as_object()?;

@@ -4,11 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use serde_json::Value;
-
 use super::ObservedNode;
 use super::capture::{Capture, CapturedDatagram};
 use super::summary::CaptureSummary;
+use crate::oracle::{Message, MessageKind};
 use crate::spec::parameters;
 
 /// The number of probes that a hint needs, because a few unanswered probes can be bad luck.
@@ -48,14 +47,13 @@ pub(super) struct Traffic {
 }
 
 impl Traffic {
-    pub(super) fn record_message(&mut self, datagram: &CapturedDatagram, message: &Value) {
-        let is_probe = message["data"]["pingId"].is_string();
+    pub(super) fn record_message(&mut self, datagram: &CapturedDatagram, message: &Message) {
         self.count(datagram, |sent| {
             sent.all += 1;
-            match message["type"].as_str() {
-                Some("PING") => sent.pings += 1,
-                Some("GOSSIP") if is_probe => sent.gossips += 1,
-                Some("PONG") => sent.answers += 1,
+            match message.kind {
+                MessageKind::Ping => sent.pings += 1,
+                MessageKind::GossipProbe => sent.gossips += 1,
+                MessageKind::Pong => sent.answers += 1,
                 _ => {}
             }
         });
@@ -64,7 +62,7 @@ impl Traffic {
         // most of them, so only a few count.
         let received = self.waiting.remove(&datagram.from).unwrap_or_default().min(MIN_PROBES);
         self.sources.entry(datagram.from).or_default().received += received;
-        if is_probe && message["type"] != "PONG" {
+        if message.kind.is_probe() {
             *self.waiting.entry(datagram.to).or_default() += 1;
         }
     }

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use super::capture::Capture;
 use super::content::{Content, content};
+use crate::oracle::MessageKind;
 use crate::spec::parameters;
 
 /// The number of gaps between GOSSIPs that an estimate of the interval needs.
@@ -51,8 +52,7 @@ impl CaptureSummary {
         for datagram in &capture.datagrams {
             let content = content(datagram, |_| false);
             if let Content::Message(message) = &content
-                && message["type"] == "GOSSIP"
-                && message["data"]["pingId"].is_string()
+                && message.kind == MessageKind::GossipProbe
             {
                 let rounds = rounds_by_node.entry(datagram.from).or_default();
                 rounds.timestamps.push(message["timestamp"].as_u64().unwrap_or_default());

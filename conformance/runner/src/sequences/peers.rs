@@ -8,7 +8,7 @@ use super::sequence::{
     SymbolicMessage,
 };
 use super::spelling::{Spelling, spell};
-use crate::oracle::model::{MessageType, Model, Sent, Time};
+use crate::oracle::model::{Model, Sent, Time};
 use crate::oracle::store::Entry;
 
 /// A message on its way to the node.
@@ -135,14 +135,14 @@ impl Peers {
         let peer = self.all.iter().position(|running| running.peer.address == *to)?;
         let running = &mut self.all[peer];
 
-        let (kind, data) = if message.is_probe() {
+        let (kind, data) = if message.kind.is_probe() {
             running.probes.push(message.ping_id.clone());
             let mut data = json!({"pingId": message.ping_id, "metadata": running.metadata});
-            if message.kind == MessageType::Gossip {
+            if message.kind.is_gossip() {
                 data["heartbeats"] = json!({});
             }
             ("PONG", data)
-        } else if message.kind == MessageType::Request {
+        } else if message.kind.is_sync_request() {
             self.last_request = Some(SyncRequest { partner: peer, prefix: message.prefix.clone() });
             self.requested = Some(self.time);
             if running.is_muted {

@@ -37,9 +37,8 @@ impl Blockers {
 
         let decoded = oracle::decode(&sealed::readable(datagram));
         let data = &decoded.message()?["data"];
-        let is_request = data["digests"].is_object();
         let has_entries = data["localData"].as_object().is_some_and(|sent| !sent.is_empty());
-        if is_request && requests.is_some() {
+        if decoded.kind().is_sync_request() && requests.is_some() {
             requests
         } else if has_entries {
             entries

@@ -252,7 +252,7 @@ impl DatagramLog {
 
     /// Returns the last probes with the `pingId` of a PONG. Those from its recipient come first.
     fn probes_of(&self, recipient: SocketAddr, answer: &Decoded) -> Vec<LoggedDatagram> {
-        let Some(answer) = answer.message().filter(|message| message["type"] == "PONG") else {
+        let Some(answer) = answer.message().filter(|message| message.kind.is_pong()) else {
             return Vec::new();
         };
         let has_same_id = |logged: &LoggedDatagram| {
@@ -274,10 +274,7 @@ impl DatagramLog {
     fn probes_before(&self, probe: &LoggedDatagram) -> Vec<LoggedDatagram> {
         let host = |logged: &LoggedDatagram| logged.peer.map(|peer| peer.ip());
         let is_probe = |logged: &LoggedDatagram| {
-            let decoded = oracle::decode(&sealed::readable(&logged.bytes));
-            decoded
-                .message()
-                .is_some_and(|it| it["type"] != "PONG" && it["data"]["pingId"].is_string())
+            oracle::decode(&sealed::readable(&logged.bytes)).kind().is_probe()
         };
 
         let mut sent = self.datagrams();

@@ -44,7 +44,7 @@ impl Pacer {
             let seen = self.peer.received_count();
             self.peer.send_probe("PING", json!({}));
 
-            let is_answer = |received: &ReceivedDatagram| received.kind() == "PONG";
+            let is_answer = |received: &ReceivedDatagram| received.kind().is_pong();
             if self.peer.wait_within(seen, 4 * self.step, is_answer).is_some() {
                 std::thread::sleep(self.step);
                 // A late answer counts as little more than a prompt one.

@@ -81,6 +81,6 @@ fn stop_answering(member: &UdpPeer) -> Result<usize, CaseError> {
 /// Waits for a PING that the node sends before `deadline`, when the member may become DEAD.
 fn first_ping(member: &UdpPeer, seen: usize, deadline: u64) -> Option<ReceivedDatagram> {
     let timeout = Duration::from_millis(deadline.saturating_sub(wall_ms()));
-    let ping = member.wait_within(seen, timeout, |received| received.kind() == "PING")?;
+    let ping = member.wait_within(seen, timeout, |received| received.kind().is_ping())?;
     (ping.sent_at() < deadline).then_some(ping)
 }

@@ -32,7 +32,7 @@ fn violated(result: &ScenarioResult) -> Vec<(Invariant, &'static str)> {
 }
 
 /// Replaces the datagram of a request with an empty one if its message matches.
-fn dropping(mut body: Value, matches: impl Fn(&Value) -> bool) -> Value {
+fn dropping(mut body: Value, matches: impl Fn(&oracle::Message) -> bool) -> Value {
     if let Some(digits) = body["datagram"].as_str()
         && let Ok(bytes) = hex::decode(digits)
         && oracle::decode(&bytes).message().is_some_and(matches)
@@ -169,7 +169,7 @@ fn a_requirement_counts_only_if_the_nodes_claim_its_profile() {
     let with_profiles = |profiles: Value| {
         run(file, move |node, body| {
             let is_hello = body["op"] == "hello";
-            let has_key = |message: &Value| message["data"]["localData"]["k"].is_object();
+            let has_key = |message: &oracle::Message| message["data"]["localData"]["k"].is_object();
             let mut response = node.request(dropping(body, has_key))?;
             if is_hello {
                 response["profiles"] = profiles.clone();
@@ -267,9 +267,9 @@ fn nodes_on_the_same_side_of_a_permanent_partition_must_converge() {
         duration = "5s"
         events = [{ at = "2s", cut = [2] }, { at = "3s", write = { node = 0, key = "k", value = 1 } }]"#;
 
-    let has_key = |message: &Value| message["data"]["localData"]["k"].is_object();
+    let has_key = |message: &oracle::Message| message["data"]["localData"]["k"].is_object();
     let result = run(file, |node, body| {
-        node.request(dropping(body, |message| message["type"] == "SYNC" || has_key(message)))
+        node.request(dropping(body, |message| message.kind.is_sync() || has_key(message)))
     });
     assert!(violated(&result).contains(&(Invariant::Convergence, "MGP1-SYN-001")), "{result}");
 }

@@ -67,7 +67,7 @@ impl Adapter for Deaf {
     fn request(&mut self, mut body: Value) -> Result<Value, AdapterError> {
         if let Some(digits) = body["datagram"].as_str()
             && let Ok(bytes) = hex::decode(digits)
-            && oracle::decode(&bytes).message().is_some_and(|message| message["type"] == "SYNC")
+            && oracle::decode(&bytes).kind().is_sync()
         {
             body["datagram"] = json!("");
         }

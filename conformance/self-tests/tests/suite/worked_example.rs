@@ -28,8 +28,7 @@ fn the_messages_of_the_worked_example_are_valid_and_canonical() {
         };
         assert!(skipped.is_empty(), "{above}");
 
-        let kind = message["type"].as_str().unwrap_or_default();
-        let said = format!("{kind}, {} bytes", text.len());
+        let said = format!("{}, {} bytes", message.kind, text.len());
         assert!(above.contains(&said), "{above}: the oracle reads {said}");
 
         for (key, entry) in message["data"]["localData"].as_object().into_iter().flatten() {

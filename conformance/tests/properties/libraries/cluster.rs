@@ -10,6 +10,7 @@ use conformance_runner::implementation::reference::Reference;
 use conformance_runner::interop::relay::{Faults, Partition, Record, Relay, Role};
 use conformance_runner::oracle::{Extensions, sealed};
 use conformance_runner::udp::LOCALHOST;
+use conformance_runner::verdict::MessageKind;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -138,9 +139,13 @@ impl<'a> Cluster<'a> {
     }
 
     /// Returns the messages of one type that a node has sent so far.
-    pub fn messages(&self, node: Language, kind: &str) -> Vec<Value> {
+    pub fn messages(&self, node: Language, kind: MessageKind) -> Vec<Value> {
         let sent = self.relay.records(|record| record.from == Role::Node(node as usize));
-        sent.iter().filter_map(Record::message).filter(|message| message["type"] == kind).collect()
+        sent.iter()
+            .filter_map(Record::message)
+            .filter(|message| kind.covers(message.kind))
+            .map(|message| message.json)
+            .collect()
     }
 
     /// Partitions a node from its peers until [`Self::heal`].
@@ -168,7 +173,7 @@ impl<'a> Cluster<'a> {
     /// Reads each node's lease from its last answer, because no program outlasts a long lease.
     pub fn check_leases(&self) -> Result<(), Failure> {
         let is_answer =
-            |record: &&Record| record.message().is_some_and(|message| message["type"] == "PONG");
+            |record: &&Record| record.message().is_some_and(|message| message.kind.is_pong());
         let lease =
             |record: &Record| Extensions::of_datagram(&sealed::readable(&record.payload)).lease;
 

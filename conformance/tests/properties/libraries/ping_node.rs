@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use conformance_runner::implementation::reference::Reference;
+use conformance_runner::verdict::MessageKind;
 use serde_json::Value;
 
 use super::application::Language::{Java, Rust};
@@ -36,14 +37,14 @@ fn has_extra_probes(cluster: &Cluster<'_>) -> bool {
     const PROBES: usize = 16;
     const INTERVALS: u64 = 10;
 
-    let mut answers = cluster.messages(Rust, "PONG");
+    let mut answers = cluster.messages(Rust, MessageKind::Pong);
     // Until an answer has heartbeats, a node sends further probes to its seeds (MGP1-LIV-014).
     answers.retain(|answer| answer["data"]["heartbeats"].is_object());
 
     let is_answered = |probe: &Value| {
         answers.iter().any(|answer| answer["data"]["pingId"] == probe["data"]["pingId"])
     };
-    let mut probes = cluster.messages(Java, "GOSSIP");
+    let mut probes = cluster.messages(Java, MessageKind::Gossip);
     probes.retain(is_answered);
 
     let times = Vec::from_iter(probes.iter().filter_map(|probe| probe["timestamp"].as_u64()));

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::leases;
+use crate::MessageKind;
 use crate::model::duty::Duty;
 use crate::model::finding::{Check, Checked, Name};
 use crate::model::freedoms::{
@@ -10,7 +11,7 @@ use crate::model::freedoms::{
     RECENT_AGAIN, REPLY_FIRST, ROOM_FOR_ENTRIES, SPREAD_BROADCAST,
 };
 use crate::model::ledger::{Ledger, require};
-use crate::model::observation::{Message, MessageType, Status};
+use crate::model::observation::{Message, Status};
 use crate::model::room::{entries_size, fits, heartbeats_size};
 use crate::model::state::deadlines::Due;
 use crate::model::state::gossip::Recent;
@@ -350,8 +351,9 @@ pub fn host_rate(ledger: &Ledger, node: &Node, to: &str) -> Checked {
 }
 
 /// Checks that only PINGs and PONGs go to an address that is not a live member.
-pub fn destination(ledger: &Ledger, node: &Node, to: &str, kind: MessageType) -> Checked {
-    if !matches!(kind, MessageType::Ping | MessageType::Pong) {
+pub fn destination(ledger: &Ledger, node: &Node, to: &str, kind: MessageKind) -> Checked {
+    if !matches!(kind, MessageKind::Ping | MessageKind::Pong) {
+        let kind = kind.name();
         require!(ledger, "DIS-007/live" => node.members.is_live(to) || node.members.was_live(to),
             expected "only PING and PONG to {to}, which is not a live member", got "a {kind}");
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::model::duty::Duty;
 use crate::model::finding::{Checked, KEEPS_RUNNING};
 use crate::model::ledger::{Ledger, require};
-use crate::model::observation::{Message, MessageType, Response, Sent, State};
+use crate::model::observation::{Message, Response, Sent, State};
 use crate::model::state::node::Node;
 use crate::reasons::REASONS;
 
@@ -27,13 +27,11 @@ pub fn verdict(
     let reason = match read {
         Err(reason) => Some(*reason),
         Ok(message) if message.address == node.config().address => Some("sender.self"),
-        Ok(pong) if pong.kind == MessageType::Pong => {
-            match node.probes.acceptance(&node.me, pong, source) {
-                Duty::Must => None,
-                Duty::May if actual.is_none() => None,
-                Duty::May | Duty::MustNot => Some(UNSOLICITED),
-            }
-        }
+        Ok(pong) if pong.kind.is_pong() => match node.probes.acceptance(&node.me, pong, source) {
+            Duty::Must => None,
+            Duty::May if actual.is_none() => None,
+            Duty::May | Duty::MustNot => Some(UNSOLICITED),
+        },
         Ok(_) => None,
     };
 
@@ -53,7 +51,7 @@ pub fn verdict(
         let verdict = actual.unwrap_or("none");
         let is_about_probe = actual != reason && code == UNSOLICITED;
         match read {
-            Ok(pong) if is_about_probe && pong.kind == MessageType::Pong => {
+            Ok(pong) if is_about_probe && pong.kind.is_pong() => {
                 let mut probe = node.probes.explain(&node.me, pong, source);
                 if is_accepted_through_nat {
                     probe += "; the PONG's `address` counts as its source (MGP1-NET-002)";
@@ -77,8 +75,7 @@ fn has_invalid_items(read: &Result<Message, &'static str>) -> bool {
 pub fn silence_after_rejection(ledger: &Ledger, node: &Node, sent: &[Sent]) -> Checked {
     if node.handled.is_rejected() && !node.me.is_tick_due() {
         // Timers that have become due since the last tick can send probes and requests.
-        let is_reply =
-            |sent: &&Sent| matches!(sent.message.kind, MessageType::Pong | MessageType::Response);
+        let is_reply = |sent: &&Sent| sent.message.kind.is_reply();
         let reply = sent.iter().find(is_reply);
         let to = reply.map_or("", |reply| &reply.to);
         require!(ledger, "ERR-002/silent" => reply.is_none(),

@@ -11,7 +11,7 @@ use crate::model::freedoms::{
     CUTOFF_WITHOUT_LEASE, ITEM_FOR_NAMESAKE, LIMIT_LEASES, OMIT_LEASES, REPLY_FIRST,
 };
 use crate::model::ledger::{Ledger, require};
-use crate::model::observation::{Message, MessageType};
+use crate::model::observation::Message;
 use crate::model::room::{fits, leases_size};
 use crate::model::state::leases::Leases;
 use crate::model::state::members::{List, Member, live_with_id};
@@ -36,7 +36,7 @@ pub fn items(ledger: &Ledger, node: &Node, message: &Message) -> Checked {
     let registrations = message.entries.values().filter(|entry| entry.registered);
     for writer in BTreeSet::from_iter(registrations.map(|entry| &entry.source_node)) {
         let item = message.extensions.leases.get(writer);
-        let lacks_room = message.kind == MessageType::Response
+        let lacks_room = message.kind.is_sync_response()
             && message.entries.len() == 1
             && !fits(node.config(), message, leases_size([writer]));
 

@@ -13,7 +13,7 @@ use crate::model::freedoms::{
     ANY_DEAD_MEMBER, ANY_LOST_ADDRESS, LATE_STATE, MESSAGES_BEFORE_LEAVING, OMIT_HEARTBEATS,
 };
 use crate::model::ledger::{Ledger, require};
-use crate::model::observation::{Listed, Message, MessageType, Sent, State, Status};
+use crate::model::observation::{Listed, Message, Sent, State, Status};
 use crate::model::state::contacts::PROBE_OF_DEAD;
 use crate::model::state::deadlines::Due;
 use crate::model::state::handled::Received;
@@ -30,9 +30,9 @@ const REPORT_INTERVAL: Time = 60_000;
 /// Checks that the node sent one right PONG if it received a probe, and otherwise none.
 pub fn answers(ledger: &Ledger, node: &Node, sent: &[Sent]) -> Checked {
     let received = node.handled.received();
-    let is_probed = received.is_some_and(|received| received.message.is_probe());
+    let is_probed = received.is_some_and(|received| received.message.kind.is_probe());
     let wanted = usize::from(is_probed);
-    let answers = Vec::from_iter(sent.iter().filter(|sent| sent.message.kind == MessageType::Pong));
+    let answers = Vec::from_iter(sent.iter().filter(|sent| sent.message.kind.is_pong()));
     let count = answers.len();
     if wanted > 0 || count > 0 {
         require!(ledger, "LIV-001/one-answer" => count == wanted,
@@ -52,7 +52,7 @@ fn answer(ledger: &Ledger, node: &Node, probe: &Received, answer: &Message) -> C
         expected "the pingId and metadata {wanted:?}", got "{actual:?}");
     leases::announced(ledger, node, answer)?;
 
-    if !probe.is_verified() || probe.message.kind != MessageType::Gossip {
+    if !probe.is_verified() || !probe.message.kind.is_gossip() {
         require!(ledger, "LIV-002/small" => !answer.has_heartbeats && answer.entries.is_empty(),
             expected "no heartbeats or entries for a PING or an unverified sender", got "some");
         return Ok(());
@@ -121,8 +121,7 @@ pub fn identity(
     (address, member): (&str, &Member),
     listed: Option<&Listed>,
 ) -> Checked {
-    let is_pong =
-        node.handled.received().is_some_and(|received| received.message.kind == MessageType::Pong);
+    let is_pong = node.handled.received().is_some_and(|received| received.message.kind.is_pong());
     if is_pong && member.answered == node.now() {
         let status = listed.map(|listed| listed.state);
         let shown = status.map_or("no such member", Status::name);
@@ -290,7 +289,7 @@ pub fn early_leave_message(ledger: &Ledger, to: &str) -> Checked {
 
 /// Checks what the node sent when it was told to leave.
 pub fn leaving(ledger: &Ledger, node: &Node, sent: &[Sent]) -> Checked {
-    let is_other = |sent: &&Sent| sent.message.kind != MessageType::Membership;
+    let is_other = |sent: &&Sent| !sent.message.kind.is_leave();
     let last = Vec::from_iter(sent.iter().skip_while(MESSAGES_BEFORE_LEAVING.allows(is_other)));
     silence_after_leaving(ledger, last.iter().copied().filter(is_other).count())?;
 

@@ -1,9 +1,10 @@
 //! Chapter 17: messages whose source address differs from the address in their envelope.
 
+use crate::MessageKind;
 use crate::model::config::{DEFAULT_PACKET_SIZE, SAFE_PACKET_SIZE};
 use crate::model::finding::{Check, Checked, Finding, Name};
 use crate::model::ledger::{Ledger, require};
-use crate::model::observation::{Input, Message, MessageType, Sent};
+use crate::model::observation::{Input, Message, Sent};
 use crate::model::state::handled::Received;
 use crate::model::state::node::Node;
 
@@ -19,9 +20,8 @@ pub fn has_earlier_proof(ledger: &Ledger, node: &Node) -> bool {
 pub fn is_proved_by_run(ledger: &Ledger, node: &Node, input: &Input) -> bool {
     let Input::Datagram { from, bytes } = input else { return false };
     let is_proved = ledger.applies(Check(PROVED))
-        && Message::read(bytes, &node.config().cluster).is_ok_and(|message| {
-            message.kind != MessageType::Pong && node.source_of(&message, from) != from
-        });
+        && Message::read(bytes, &node.config().cluster)
+            .is_ok_and(|message| !message.kind.is_pong() && node.source_of(&message, from) != from);
     if is_proved {
         ledger.reach(PROVED);
     }
@@ -58,13 +58,12 @@ pub fn datagram(ledger: &Ledger, node: &Node, message: &Message, size: usize) ->
 /// Checks where a PONG or a SYNC response goes.
 pub fn reply_address(ledger: &Ledger, node: &Node, received: &Received, reply: &Sent) -> Checked {
     let Sent { to, message: reply } = reply;
-    let is_small =
-        reply.kind == MessageType::Pong && !reply.has_heartbeats && reply.entries.is_empty();
+    let is_small = reply.kind.is_pong() && !reply.has_heartbeats && reply.entries.is_empty();
     let wanted = if is_small { &received.from } else { &received.message.address };
 
     let is_either = *to == received.from || *to == received.message.address;
     let name = match reply.kind {
-        MessageType::Response => "SYN-002/address",
+        MessageKind::SyncResponse => "SYN-002/address",
         _ if node.config().implements.networks && received.is_relocated() && is_either => {
             "NET-003/address"
         }

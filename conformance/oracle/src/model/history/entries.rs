@@ -10,7 +10,6 @@ use std::sync::Arc;
 use super::clock::{HANDLING, Moment};
 use super::event::{Checked, Event, SeenDatagram};
 use super::members::{Members, Origin};
-use crate::model::observation::MessageType;
 use crate::model::stored::Stored;
 use crate::model::time::Time;
 use crate::store::path;
@@ -227,7 +226,7 @@ impl Entries {
                 read: None,
             });
 
-            version.was_gossiped |= input.message.kind != MessageType::Response;
+            version.was_gossiped |= !input.message.kind.is_sync_response();
             *version.copies.entry(origin.address.clone()).or_default() += 1;
             if !version.origins.contains(origin) {
                 version.origins.push(origin.clone());
@@ -293,7 +292,7 @@ impl Entries {
             };
 
             version.shown.get_or_insert_with(|| output.seen.clone());
-            if output.message.kind == MessageType::Response {
+            if output.message.kind.is_sync_response() {
                 version.read.get_or_insert_with(|| output.seen.clone());
             }
         }
@@ -310,7 +309,7 @@ impl Entries {
             let fails = |check, basis, reason| {
                 let expected =
                     format!("the node to ignore {entry} for {:?}, which {reason}", entry.key);
-                let actual = format!("that entry in a {}", output.message.kind);
+                let actual = format!("that entry in a {}", output.message.kind.name());
                 output.fails(check, basis, (expected, actual), [&version.arrival])
             };
             if let Some((check, reason)) = version.skipped(output) {

@@ -8,9 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::clock::{HANDLING, Moment};
 use super::event::{Checked, Event, SeenDatagram};
-use crate::model::observation::MessageType;
 use crate::model::time::{TENTH, Time};
-use crate::verdict::Basis;
+use crate::verdict::{Basis, MessageKind};
 
 /// The parts of an input that decide whether its sender is verified.
 #[derive(Debug, Clone, PartialEq)]
@@ -127,7 +126,7 @@ impl Peer {
     /// Notes whether a message says that the peer is leaving, or has another `updated`.
     fn note_change(&mut self, input: &Event<'_>) {
         let message = &input.message;
-        let has_changed = message.kind == MessageType::Membership
+        let has_changed = message.kind.is_leave()
             || self.answer.as_ref().is_some_and(|answer| answer.updated != message.updated);
         if !has_changed {
             return;
@@ -138,7 +137,7 @@ impl Peer {
         self.doubts = Some(Doubts { first, last: now });
 
         let is_direct = input.peer == message.address;
-        if is_direct && message.kind != MessageType::Pong && self.has_answered_before(now) {
+        if is_direct && !message.kind.is_pong() && self.has_answered_before(now) {
             self.departure.get_or_insert_with(|| input.seen.clone());
         }
     }
@@ -203,7 +202,7 @@ impl Members {
 
         let is_direct = input.peer == message.address;
         let mut is_answer = false;
-        if message.kind == MessageType::Pong
+        if message.kind.is_pong()
             && let Some(probe) = self.probes.get_mut(&message.ping_id)
             && probe.to == message.address
         {
@@ -252,11 +251,11 @@ impl Members {
         let message = &output.message;
         let to = &output.peer;
         match (message.kind, self.peers.get(to)) {
-            (MessageType::Ping, Some(peer)) => check_ping(output, peer)?,
+            (MessageKind::Ping, Some(peer)) => check_ping(output, peer)?,
             // Anyone may get a short answer (MGP1-DIS-007).
-            (MessageType::Pong, _) if !message.has_heartbeats => {}
+            (MessageKind::Pong, _) if !message.has_heartbeats => {}
             (kind, Some(peer)) => {
-                check_live(output, to, peer, &format!("a {kind} for a live member"))?
+                check_live(output, to, peer, &format!("a {} for a live member", kind.name()))?
             }
             (_, None) => {}
         }
@@ -273,7 +272,7 @@ impl Members {
     /// Notes the probe and the heartbeats in an output.
     pub fn sent(&mut self, output: &Event<'_>) {
         let message = &output.message;
-        if message.is_probe() {
+        if message.kind.is_probe() {
             let probe = Probe { to: output.peer.clone(), answered: None };
             self.probes.insert(message.ping_id.clone(), probe);
         }
@@ -284,7 +283,7 @@ impl Members {
             }
         }
 
-        if message.kind != MessageType::Ping {
+        if !message.kind.is_ping() {
             return;
         }
         let Some(peer) = self.peers.get_mut(&output.peer) else { return };

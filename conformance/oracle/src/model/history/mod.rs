@@ -26,7 +26,7 @@ use self::event::{Event, SeenDatagram};
 use self::members::Members;
 use self::sync::Requests;
 use super::config::Config;
-use super::observation::{Message, MessageType};
+use super::observation::Message;
 use super::time::to_time;
 use crate::verdict::{Direction, LoggedDatagram, Violation};
 
@@ -93,7 +93,7 @@ impl History {
     ) -> Result<(), Violation> {
         let Ok(message) = Message::read(frame, &self.config.cluster) else { return Ok(()) };
         let seen = self.see(Direction::Sent, to, datagram, wall);
-        if message.is_probe() {
+        if message.kind.is_probe() {
             self.clock.note_probe(message.timestamp);
         }
         let mut output = Event::new(&self.config, &self.clock, to, message, seen);
@@ -114,7 +114,7 @@ impl History {
             // With keys, recent entries travel in a GOSSIP that looks like a broadcast.
             if output.message.is_broadcast() && !self.process.has_keys {
                 results.push(self.entries.check_broadcast(&output));
-            } else if output.message.kind != MessageType::Response {
+            } else if !output.message.kind.is_sync_response() {
                 results.push(self.entries.check_recent(&output));
             }
         }

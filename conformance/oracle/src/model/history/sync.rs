@@ -6,10 +6,9 @@ use super::clock::{HANDLING, Moment};
 use super::entries::Entries;
 use super::event::{Checked, Event, SeenDatagram};
 use super::members::{Members, Origin};
-use crate::model::observation::MessageType;
 use crate::model::stored::Digests;
 use crate::model::time::Time;
-use crate::verdict::Basis;
+use crate::verdict::{Basis, MessageKind};
 
 const DIGITS: &str = "0123456789abcdef";
 /// The ten `syncInterval`s for which an exchange may last (MGP1-SYN-006), and one more as a margin.
@@ -42,7 +41,7 @@ pub(super) struct Requests {
 impl Requests {
     pub fn received(&mut self, input: &Event<'_>, origin: Origin) {
         let message = &input.message;
-        if message.kind == MessageType::Request {
+        if message.kind.is_sync_request() {
             let open = self.received.entry((origin.address.clone(), message.prefix.clone()));
             let request =
                 Request { seen: input.seen.clone(), origin, digests: message.digests.clone() };
@@ -55,11 +54,11 @@ impl Requests {
         let message = &output.message;
         let id = (output.peer.clone(), output.message.prefix.clone());
         match message.kind {
-            MessageType::Request => {
+            MessageKind::SyncRequest => {
                 let is_new = self.sent.entry(id).or_default().insert(message.digests.clone());
                 check_request(output, entries, !is_new)
             }
-            MessageType::Response => {
+            MessageKind::SyncResponse => {
                 let mut open = self.received.remove(&id).unwrap_or_default();
                 open.responses += 1;
                 let result = check_response(output, &open, entries, members);

@@ -1,6 +1,6 @@
 //! The input of the current step, as far as the checks of the node's output depend on it.
 
-use crate::model::observation::{Message, MessageType};
+use crate::model::observation::Message;
 use crate::model::stored::Stored;
 use crate::model::time::Time;
 
@@ -53,7 +53,7 @@ impl Handled {
 
     /// Whether the input is a SYNC response.
     pub fn is_response(&self) -> bool {
-        self.received().is_some_and(|received| received.message.kind == MessageType::Response)
+        self.received().is_some_and(|received| received.message.kind.is_sync_response())
     }
 
     /// Whether the input is a message with this entry.

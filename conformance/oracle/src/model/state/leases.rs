@@ -7,13 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::me::Me;
 use super::members::{Member, Members, live_with_id};
+use crate::MessageKind;
 use crate::model::duty::Duty;
 use crate::model::finding::Name;
 use crate::model::freedoms::{
     EXTEND_LEASES, KEEP_LEASE, LATE_LEASE, LATE_STATE, LEASE_AFTER_REUSE, LEASES_IN_OTHER_TYPES,
     LIMIT_LEASES, LOWER_CUTOFF, REPLACE_LEASE,
 };
-use crate::model::observation::{Message, MessageType};
+use crate::model::observation::Message;
 use crate::model::stored::Stored;
 use crate::model::time::{NEVER, Span, Time, to_time};
 
@@ -241,7 +242,7 @@ impl Leases {
             return;
         }
 
-        let is_other_type = matches!(message.kind, MessageType::Ping | MessageType::Request);
+        let is_other_type = matches!(message.kind, MessageKind::Ping | MessageKind::SyncRequest);
         let is_certain = me.now() < until.min && !LEASES_IN_OTHER_TYPES.allows(is_other_type);
         let lower = |span: Span, to: Time| {
             let lowered = span.least(Span::at(to));

@@ -7,7 +7,7 @@ use super::probes::Probe;
 use crate::model::duty::Duty;
 use crate::model::finding::Name;
 use crate::model::freedoms::{OWN_UPTIME, PAUSE_IN_AGES, ROUNDED_AGE, TIME_OF_ANSWER};
-use crate::model::observation::{Message, MessageType, Status};
+use crate::model::observation::{Message, Status};
 use crate::model::time::{Span, TENTH, Time};
 
 /// The shorter period of MGP1-REC-008 applies for this many `reconnectInterval`s after a death.
@@ -291,7 +291,7 @@ impl Members {
         source: &str,
         from: &str,
     ) -> Option<Time> {
-        let is_leaving = message.kind == MessageType::Membership;
+        let is_leaving = message.kind.is_leave();
         let member = self.list.get_mut(&message.address)?;
         member.has_left |= is_leaving;
 

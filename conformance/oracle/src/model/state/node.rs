@@ -24,7 +24,7 @@ use crate::model::finding::Name;
 use crate::model::freedoms::{
     COUNT_EMPTY_MESSAGE, EARLY_PROBES, HIDE_EXPIRED, PROBE_FROM_GOSSIP, SENDERS_OWN_HEARTBEAT,
 };
-use crate::model::observation::{Input, Message, MessageType, Status};
+use crate::model::observation::{Input, Message, Status};
 use crate::model::stored::{Stored, digests, tombstone};
 use crate::model::time::{TENTH, Time};
 
@@ -68,7 +68,7 @@ impl Node {
             return from;
         }
 
-        let is_proved = if message.kind == MessageType::Pong {
+        let is_proved = if message.kind.is_pong() {
             self.probes.destination(&message.ping_id) == Some(&message.address)
         } else {
             let run =
@@ -263,7 +263,7 @@ impl Node {
     pub fn ignore(&mut self, message: &Message, source: &str) {
         // An answer is unverified only if there is no room for its sender, and needs no further
         // probe.
-        let is_answer = message.kind == MessageType::Pong && message.address == source;
+        let is_answer = message.kind.is_pong() && message.address == source;
         let demand = if is_answer { None } else { Some(PROBE_OF_SENDER) };
         self.contacts.want_probe(&self.me, &message.address, demand);
 
@@ -287,7 +287,7 @@ impl Node {
         // answer.
         if !is_relocated {
             self.members.note_sign_of_life(&self.me, from, sent);
-        } else if message.kind != MessageType::Pong {
+        } else if !message.kind.is_pong() {
             self.members.note_relocated(&message.address, sent);
         }
 
@@ -302,7 +302,7 @@ impl Node {
             self.counters.require(reason);
         }
 
-        if message.kind == MessageType::Request && message.prefix.is_empty() {
+        if message.kind.is_sync_request() && message.prefix.is_empty() {
             self.compare_digests(message);
         }
         skipped
@@ -313,7 +313,7 @@ impl Node {
         let me = &self.me;
         match self.members.get(address) {
             _ if address == me.config().address => {}
-            None if message.kind == MessageType::Pong => {
+            None if message.kind.is_pong() => {
                 self.contacts.add_candidate(me, &self.members, address)
             }
             None => self.contacts.want_probe(me, address, PROBE_FROM_GOSSIP.allows(None)),

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::me::Me;
 use super::members::Members;
+use crate::MessageKind;
 use crate::model::freedoms::{CATCH_UP, DEAD_AS_STRANGER, PERIODIC_PROBE_COUNTS};
-use crate::model::observation::MessageType;
 use crate::model::time::{NEVER, Time};
 
 #[derive(Clone, Default)]
@@ -15,7 +15,7 @@ pub struct Rates {
     /// When it sent the last such GOSSIP that can only have been periodic.
     last_periodic: Option<Time>,
     /// The latest probes of each address.
-    probed: BTreeMap<String, Vec<(Time, MessageType)>>,
+    probed: BTreeMap<String, Vec<(Time, MessageKind)>>,
     /// The last probe of each host, excluding probes of seeds.
     host_probed: BTreeMap<String, Time>,
     /// The last such probe while the host had no listed member.
@@ -73,8 +73,8 @@ impl Rates {
     pub fn latest_probes(&self, me: &Me, address: &str) -> LatestProbes {
         let probes = self.probed.get(address).map_or(&[][..], Vec::as_slice);
         // A GOSSIP just before the last known periodic one cannot have been periodic too.
-        let may_be_periodic = |(time, kind): &(Time, MessageType)| {
-            *kind == MessageType::Gossip
+        let may_be_periodic = |(time, kind): &(Time, MessageKind)| {
+            kind.is_gossip()
                 && (Some(*time) == self.last_periodic || self.may_be_periodic(me, *time))
         };
         LatestProbes { count: probes.len(), has_periodic: probes.iter().any(may_be_periodic) }
@@ -96,8 +96,8 @@ impl Rates {
         self.last_periodic = Some(me.now());
     }
 
-    pub fn note_probe_of_address(&mut self, me: &Me, to: &str, kind: MessageType) {
-        if kind == MessageType::Gossip {
+    pub fn note_probe_of_address(&mut self, me: &Me, to: &str, kind: MessageKind) {
+        if kind.is_gossip() {
             self.last_gossip = Some(me.now());
         }
         let probes = self.probed.entry(to.to_owned()).or_default();

@@ -6,21 +6,21 @@ use crate::model::checks::{recovery, sync};
 use crate::model::finding::{Check, Checked, Finding};
 use crate::model::freedoms::{EXCHANGES_WHILE_LEAVING, GIVE_UP_EARLY, TIMERS_FIRST};
 use crate::model::ledger::Ledger;
-use crate::model::observation::{Message, MessageType, Sent};
+use crate::model::observation::{Message, Sent};
 use crate::model::state::exchanges::{AFTER_TIMEOUT, Exchange, Hypothesis, Merged};
 use crate::model::state::node::Node;
 use crate::model::stored::Entries;
 use crate::model::time::{NEVER, Time};
 
 fn requests_in(sent: &[Sent]) -> impl Iterator<Item = &Sent> {
-    sent.iter().filter(|sent| sent.message.kind == MessageType::Request)
+    sent.iter().filter(|sent| sent.message.kind.is_sync_request())
 }
 
 /// Adds the hypotheses in which the node gives up an exchange, and applies a received response.
 pub fn advance(node: &mut Node, ledger: &Ledger, sent: &[Sent], actual: &Entries) {
     let verified = node.handled.received().filter(|received| received.is_verified());
     let message = verified.map(|received| &received.message);
-    let response = message.filter(|message| message.kind == MessageType::Response);
+    let response = message.filter(|message| message.kind.is_sync_response());
     node.exchanges.note_response(response);
 
     let known = node.exchanges.hypotheses();

@@ -9,7 +9,7 @@ use crate::model::checks::{errors, members, store};
 use crate::model::finding::Checked;
 use crate::model::freedoms::{COUNT_REFUSALS, SKIP_REGISTRATION};
 use crate::model::ledger::Ledger;
-use crate::model::observation::{Input, Message, MessageType, Response, State};
+use crate::model::observation::{Input, Message, Response, State};
 use crate::model::state::handled::{Handled, Received};
 use crate::model::state::node::Node;
 use crate::model::stored::{Stored, tombstone};
@@ -88,7 +88,7 @@ fn receive(
 
     let Ok(message) = read else { return Ok(()) };
     let source = node.source_of(&message, from);
-    if message.kind == MessageType::Pong
+    if message.kind.is_pong()
         && let Some(probe) = node.probes.accept(&message, source)
     {
         let is_listed = make_room(node, ledger, &message.address, state)?;

@@ -1,11 +1,12 @@
 //! Checks the node's datagrams and reports, other than its SYNC requests, and notes their effects.
 
+use crate::MessageKind;
 use crate::model::checks::dissemination::{self, Broadcast};
 use crate::model::checks::{envelope, errors, members, networks, sync};
 use crate::model::finding::Checked;
 use crate::model::freedoms::EMPTY_PROBE;
 use crate::model::ledger::Ledger;
-use crate::model::observation::{MessageType, Response, Sent};
+use crate::model::observation::{Response, Sent};
 use crate::model::state::node::Node;
 use crate::model::state::reports::{CLOCK_SKEW, ID_CONFLICT};
 
@@ -39,7 +40,7 @@ pub fn messages(node: &mut Node, ledger: &Ledger, sent: &[Sent]) -> Checked {
     errors::silence_after_rejection(ledger, node, sent)?;
     for Sent { to, message } in sent {
         match message.kind {
-            MessageType::Membership => members::early_leave_message(ledger, to)?,
+            MessageKind::Membership => members::early_leave_message(ledger, to)?,
             kind => dissemination::destination(ledger, node, to, kind)?,
         }
     }
@@ -47,7 +48,7 @@ pub fn messages(node: &mut Node, ledger: &Ledger, sent: &[Sent]) -> Checked {
     members::answers(ledger, node, sent)?;
     sync::responses(ledger, node, sent)?;
     broadcast(node, ledger, sent)?;
-    for sent in sent.iter().filter(|sent| sent.message.is_probe()) {
+    for sent in sent.iter().filter(|sent| sent.message.kind.is_probe()) {
         probe(node, ledger, sent)?;
     }
 
@@ -86,7 +87,7 @@ fn probe(node: &mut Node, ledger: &Ledger, Sent { to, message }: &Sent) -> Check
     envelope::ping_id(ledger, node, message)?;
 
     let has_reason = node.has_reason_to_probe(to);
-    if message.kind == MessageType::Gossip && !has_reason {
+    if message.kind == MessageKind::GossipProbe && !has_reason {
         dissemination::periodic(ledger, node)?;
         node.rates.note_periodic(&node.me);
     }
@@ -97,20 +98,20 @@ fn probe(node: &mut Node, ledger: &Ledger, Sent { to, message }: &Sent) -> Check
 
     let is_empty = message.heartbeats.is_empty() && message.entries.is_empty();
     match message.kind {
-        MessageType::Gossip if EMPTY_PROBE.allows(has_reason && is_empty) => {}
-        MessageType::Gossip => dissemination::payload(ledger, node, message, None)?,
-        MessageType::Ping if node.members.is_live(to) && node.members.was_live(to) => {
+        MessageKind::GossipProbe if EMPTY_PROBE.allows(has_reason && is_empty) => {}
+        MessageKind::GossipProbe => dissemination::payload(ledger, node, message, None)?,
+        MessageKind::Ping if node.members.is_live(to) && node.members.was_live(to) => {
             members::ping_to_live_member(ledger, to)?
         }
-        MessageType::Ping if !has_reason => {
+        MessageKind::Ping if !has_reason => {
             members::reconnection(ledger, node, to)?;
             node.contacts.note_reconnection(&node.me, &node.members, to);
         }
         _ => {}
     }
 
-    let may_be_periodic =
-        message.kind == MessageType::Gossip && node.rates.may_be_periodic(&node.me, node.now());
+    let may_be_periodic = message.kind == MessageKind::GossipProbe
+        && node.rates.may_be_periodic(&node.me, node.now());
     if let Some(demand) = node.contacts.note_probe(&node.me, &node.members, to, may_be_periodic) {
         ledger.reach(demand);
     }

@@ -70,7 +70,7 @@ pub(crate) fn order() -> Case {
             runner.advance(JOINED_AT + 2 * WATCH_TIME)?;
 
             let after_joining = runner.sent.iter().filter(|sent| sent.at > JOINED_AT);
-            let rounds = after_joining.filter(|sent| sent.kind() == "GOSSIP" && sent.is_probe());
+            let rounds = after_joining.filter(|sent| sent.kind().is_gossip() && sent.is_probe());
             let recipients: Vec<_> = rounds.map(|sent| sent.to).collect();
             let repeats = recipients.windows(2).any(|pair| pair[0] == pair[1]);
             let changes = recipients.windows(2).any(|pair| pair[0] != pair[1]);

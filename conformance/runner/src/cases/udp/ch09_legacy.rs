@@ -66,8 +66,8 @@ fn describe_vector(vector: &Vector<Legacy>) -> String {
                  send it. {source}"
             );
         }
-        Some(message) if message["type"] == "PING" => "answer that PING once in its dialect",
-        Some(message) if message["type"] == "GOSSIP" => {
+        Some(message) if message.kind.is_ping() => "answer that PING once in its dialect",
+        Some(message) if message.kind.is_gossip() => {
             "merge exactly the valid entries of that GOSSIP, and send the peer nothing"
         }
         Some(_) => "send the peer nothing",
@@ -94,7 +94,7 @@ fn check_vector(
 ) -> Result<(), CaseError> {
     let Legacy(input) = &vector.data;
     let decoded = decode_legacy(&input.datagram);
-    let message = decoded.message().cloned().unwrap_or_default();
+    let message = decoded.json().clone();
     if message["protocolVersion"] == 1 {
         return Ok(());
     }
@@ -134,7 +134,7 @@ impl SentVector<'_> {
 
     /// Checks that a valid PING gets one version 0 answer, and that anything else gets no reply.
     fn check_replies(&self, decoded: &Decoded) -> Result<(), CaseError> {
-        let is_ping = decoded.message().is_some_and(|message| message["type"] == "PING");
+        let is_ping = decoded.kind().is_ping();
         if is_ping {
             self.expect("MGP1-LEG-005", "an answer to a PING of version 0")
                 .some_or(self.old.wait_for(|_| true), self.old.lacks(MessageKind::Pong))?;

@@ -155,8 +155,7 @@ fn check_keeps_working(harness: &UdpHarness<'_>, node: &Node) -> Result<(), Case
 
     let key = format!("duty-{}", writer.address().port());
     writer.send_entries(json!({&key: entry(json!(1), wall_ms(), "writer")}));
-    let broadcast =
-        reader.wait_since(seen, |message| message.is_broadcast() && message.entry(&key).is_some());
+    let broadcast = reader.wait_since(seen, |message| message.is_broadcast_of(&key));
     expect("MGP1-DIS-003", "a broadcast of a new entry")
         .some_or(broadcast, reader.lacks(MessageKind::Broadcast))?;
 

@@ -116,7 +116,7 @@ fn wait_for_recovery(
 
     if !has_recovered {
         let is_work = |message: &ReceivedDatagram| {
-            message.sent_at() > late && !idle_types.contains(&message.kind())
+            message.sent_at() > late && !idle_types.contains(&message.kind().type_name())
         };
         harness.set_hung(!member.all_received().iter().any(is_work));
     }
@@ -129,7 +129,7 @@ fn await_any_answer(harness: &UdpHarness<'_>, node: &Node, member: &UdpPeer) {
     node.set_aside_if_hung(|| {
         // A busy node may drop the PINGs of a stranger.
         member.send_probe("PING", json!({}));
-        let has_answered = member.received_since(seen).iter().any(|reply| reply.kind() == "PONG");
+        let has_answered = member.received_since(seen).iter().any(|reply| reply.kind().is_pong());
         has_answered || harness.blocker().is_some()
     });
 }

@@ -91,7 +91,7 @@ fn each_start() -> Case {
         node.process().terminate(harness.timeout());
         // The wait is short, because a node without the profile `membership` need not send this.
         let brief_wait = harness.timeout() / 4;
-        member.wait_within(0, brief_wait, |message| message.kind() == "MEMBERSHIP");
+        member.wait_within(0, brief_wait, |message| message.kind().is_leave());
         let second = check_same_run(&member.all_received())?;
 
         let differences = first.chars().zip(second.chars()).filter(|(a, b)| a != b).count();
@@ -285,8 +285,7 @@ fn check_pong_destination(
     kind: &str,
 ) -> Result<bool, CaseError> {
     let id = nat.send_probe(kind, json!({}));
-    let is_answer =
-        |reply: &ReceivedDatagram| reply.kind() == "PONG" && reply.get("data/pingId") == &*id;
+    let is_answer = |reply: &ReceivedDatagram| reply.answers(&id);
     let answer_at = |peer: &UdpPeer| peer.all_received().into_iter().find(is_answer);
     harness.wait_until(|| Ok(answer_at(nat).is_some() || answer_at(member).is_some()))?;
     let at_source = answer_at(nat);

@@ -24,7 +24,7 @@ use crate::implementation::NodeSettings;
 use crate::oracle::LeaseItem;
 use crate::spec::message::{registration, wall_ms, with};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
-use crate::verdict::CaseError;
+use crate::verdict::{CaseError, MessageKind};
 
 /// A lease that has to expire during a case, in `gossipInterval`s. The suite waits 20 for that.
 const SHORT_LEASE_INTERVALS: u64 = 3;
@@ -60,7 +60,9 @@ fn live_writer() -> Case {
         let agent = Agent::join(harness, &node, json!(HOUR))?;
         check_named_in_response(&agent.peer, &agent)?;
 
-        for (kind, place) in [("PONG", "an answer"), ("GOSSIP", "a probe")] {
+        for (kind, place) in
+            [(MessageKind::Pong, "an answer"), (MessageKind::GossipProbe, "a probe")]
+        {
             let message = wait_for_registration_in(harness, &agent, kind)?;
             let expected = format!("a recent registration in {place}");
             let message = expect("MGP1-LEA-004", expected)
@@ -72,11 +74,11 @@ fn live_writer() -> Case {
     })
 }
 
-/// Waits for a message of this type that brings the agent its own registration.
+/// Waits for a message of this kind that brings the agent its own registration.
 fn wait_for_registration_in(
     harness: &UdpHarness<'_>,
     agent: &Agent,
-    kind: &str,
+    kind: MessageKind,
 ) -> Result<Option<ReceivedDatagram>, CaseError> {
     /// The agent renews its registration this often within the timeout, which keeps it recent.
     const RENEWALS: u32 = 40;
@@ -84,11 +86,10 @@ fn wait_for_registration_in(
     let Agent { peer, id, .. } = agent;
     let item = |message: &ReceivedDatagram| message.extensions.leases.get(id).copied();
     let carries_registration = |message: &ReceivedDatagram| {
-        let is_of_kind = message.kind() == kind && !message.get("data/pingId").is_null();
         // With keys, recent entries travel in a GOSSIP that looks like a broadcast (MGP1-SEA-002).
         let is_sealed_follow_up =
-            peer.has_keys() && message.kind() == "GOSSIP" && item(message).is_some();
-        message.entry(id).is_some() && (is_of_kind || is_sealed_follow_up)
+            peer.has_keys() && message.kind().is_gossip() && item(message).is_some();
+        message.entry(id).is_some() && (message.kind() == kind || is_sealed_follow_up)
     };
 
     let mut found = None;

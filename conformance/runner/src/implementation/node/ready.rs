@@ -230,9 +230,9 @@ impl Received {
         }
         match oracle::decode(&sealed::readable(datagram)) {
             Decoded::Rejected { reason } => Self::Invalid { reason },
-            Decoded::Accepted { message, .. } if message["type"] != "PONG" => Self::OtherMessage,
+            Decoded::Accepted { message, .. } if !message.kind.is_pong() => Self::OtherMessage,
             Decoded::Accepted { message, .. } if sender_of(&message) == node_id => {
-                Self::Answer(message)
+                Self::Answer(message.json)
             }
             Decoded::Accepted { message, .. } => {
                 Self::ForeignPong { sender: sender_of(&message).to_owned() }

@@ -10,9 +10,9 @@ use crate::interop::failure::StepFailure;
 use crate::interop::model::{ExpectedStore, ObserverWrite};
 use crate::interop::node::ProcessNode;
 use crate::interop::observer::StoreContents;
-use crate::oracle::json_equal;
 use crate::oracle::pattern::short;
 use crate::oracle::store::prefix_digest;
+use crate::oracle::{Message, json_equal};
 use crate::verdict::Violation;
 
 /// Enough entries for an exchange that descends two levels of the hash tree.
@@ -107,12 +107,14 @@ fn check_response(node: &ProcessNode<'_>, digests: &Value) -> Result<(), StepFai
 /// Checks that the latest exchange that a node started has the right digests.
 fn check_requests(
     node: &ProcessNode<'_>,
-    sent: &[Value],
+    sent: &[Message],
     digests: &Value,
 ) -> Result<(), StepFailure> {
-    let bodies =
-        sent.iter().filter(|message| message["type"] == "SYNC").map(|message| &message["data"]);
-    let mut requests = bodies.filter(|data| data["prefix"] == "" && data["digests"].is_object());
+    let bodies = sent
+        .iter()
+        .filter(|message| message.kind.is_sync_request())
+        .map(|message| &message["data"]);
+    let mut requests = bodies.filter(|data| data["prefix"] == "");
     let difference = match requests.next_back().map(|data| &data["digests"]) {
         Some(actual) if json_equal(actual, digests) => return Ok(()),
         Some(actual) => format!("{} sends the digests {actual}; expected {digests}", node.id),

@@ -84,7 +84,7 @@ fn expect_announcement(
     cluster.wait(10 * cluster.round, &summary, |cluster| {
         for (receiver, id) in &receivers {
             let sent = cluster.messages(leaver, since, |to| to == *receiver);
-            if !sent.iter().any(|message| message["type"] == "MEMBERSHIP") {
+            if !sent.iter().any(|message| message.kind.is_leave()) {
                 let expected = format!("a MEMBERSHIP message to {id}");
                 let violation = Violation::new("MGP1-LIV-019", expected, "none");
                 let finding = cluster.nodes[leaver].finding(violation);

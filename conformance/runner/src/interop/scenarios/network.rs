@@ -55,7 +55,7 @@ fn expect_no_false_death(cluster: &mut ProcessCluster<'_>, since: SystemTime) ->
     let since = since + 2 * cluster.round;
     let is_dead = |(number, peer): &(usize, usize)| {
         let sent = cluster.messages(*number, since, |to| to == Role::Node(*peer));
-        sent.iter().any(|message| message["type"] == "PING")
+        sent.iter().any(|message| message.kind.is_ping())
     };
     let deaths = unlisted.into_iter().filter(is_dead).map(|(number, peer)| {
         format!("{} marked {} as DEAD", cluster.nodes[number].id, cluster.nodes[peer].id)

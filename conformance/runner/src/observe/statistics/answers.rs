@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::ObservedMessage;
 use super::rule::Rule;
 use crate::observe::ObservedViolation;
-use crate::verdict::Violation;
+use crate::verdict::{MessageKind, Violation};
 
 /// An answer is matched against this many of the latest requests.
 const MAX_CANDIDATES: usize = 100;
@@ -44,8 +44,8 @@ fn finding(place: Place, to: SocketAddr, violation: Violation) -> ObservedViolat
 /// A request from one node to another, with its answers.
 #[derive(Debug)]
 pub(super) struct Asked {
-    /// The message type of the request.
-    pub kind: String,
+    /// The kind of the request.
+    pub kind: MessageKind,
     /// The `pingId` of a probe, or the `prefix` of a SYNC request.
     id: String,
     pub answers: Vec<Place>,
@@ -57,9 +57,9 @@ pub(super) struct Asked {
 impl Asked {
     /// Returns the finding to report if `node` ignores such requests.
     fn unanswered(&self, from: SocketAddr, node: SocketAddr) -> ObservedViolation {
-        let kind = self.kind.as_str();
+        let kind = self.kind;
         let (requirement, expected) = match kind {
-            "SYNC" => ("MGP1-SYN-002", "one response for the same prefix"),
+            MessageKind::SyncRequest => ("MGP1-SYN-002", "one response for the same prefix"),
             _ => ("MGP1-LIV-001", "a PONG for each GOSSIP with a pingId"),
         };
         let actual = format!("no answer to this {kind} from {from}, but to others");
@@ -89,12 +89,12 @@ pub(super) struct Requests {
 impl Requests {
     pub(super) fn add(&mut self, message: &ObservedMessage<'_>) {
         let id = match message.ping_id {
-            Some(ping_id) if message.is_probe() => ping_id,
-            _ if message.is_request() => message.prefix,
+            Some(ping_id) if message.kind.is_probe() => ping_id,
+            _ if message.kind.is_sync_request() => message.prefix,
             _ => return,
         };
         self.sent.entry((message.datagram.from, message.datagram.to)).or_default().push(Asked {
-            kind: message.kind.to_owned(),
+            kind: message.kind,
             id: id.to_owned(),
             answers: Vec::new(),
             is_verified: false,
@@ -104,9 +104,9 @@ impl Requests {
 
     /// Finds the request that a message answers.
     pub(super) fn answer(&mut self, message: &ObservedMessage<'_>) -> Option<&Asked> {
-        let is_sync = message.is_response();
+        let is_sync = message.kind.is_sync_response();
         let id = if is_sync { message.prefix } else { message.ping_id? };
-        if !is_sync && message.kind != "PONG" {
+        if !is_sync && !message.kind.is_pong() {
             return None;
         }
 
@@ -114,7 +114,7 @@ impl Requests {
         let recent = requests.iter_mut().rev().take(MAX_CANDIDATES);
         // A node sends identical SYNC requests, so a response can belong to any unanswered one.
         let request = recent
-            .filter(|request| request.id == id && (request.kind == "SYNC") == is_sync)
+            .filter(|request| request.id == id && request.kind.is_sync() == is_sync)
             .find(|request| !is_sync || request.answers.is_empty());
         if !is_sync {
             self.pongs += 1;
@@ -139,7 +139,7 @@ impl Requests {
         let mut rules: BTreeMap<SocketAddr, Rule> = BTreeMap::new();
         for ((from, node), requests) in &self.sent {
             let rule = rules.entry(*node).or_default();
-            for request in requests.iter().filter(|request| request.kind != "SYNC") {
+            for request in requests.iter().filter(|request| !request.kind.is_sync()) {
                 let [_, repeated @ ..] = &request.answers[..] else { continue };
                 rule.count(repeated.is_empty(), || {
                     let actual = format!("another PONG with the pingId {:?} to {from}", request.id);
@@ -159,7 +159,7 @@ impl Requests {
     /// Returns, for each node, how often it answered requests of one type, and the rate at which it
     /// answered other types. A request counts only if its sender got other answers from the node
     /// just before and after it, so that an outage does not count.
-    pub(super) fn silences(&self, kind: &str) -> Vec<AnswerRecord> {
+    pub(super) fn silences(&self, kind: MessageKind) -> Vec<AnswerRecord> {
         let mut by_node: BTreeMap<SocketAddr, Silence> = BTreeMap::new();
         for ((from, node), requests) in &self.sent {
             let silence = by_node.entry(*node).or_default();
@@ -179,7 +179,7 @@ impl Requests {
                 silence.other_requests += 1;
                 silence.other_answered += u64::from(is_answered);
                 // Only a verified sender gets a response.
-                was_answered = is_answered && (kind != "SYNC" || request.is_verified);
+                was_answered = is_answered && (!kind.is_sync() || request.is_verified);
                 if was_answered {
                     for request in &between {
                         let failure = || request.unanswered(*from, *node);

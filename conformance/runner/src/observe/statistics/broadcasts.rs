@@ -56,7 +56,7 @@ impl Broadcasts {
         let now = message.timestamp;
         let first = *self.first.get_or_insert(now);
         // A node with keys sends all entries in separate messages, which look like broadcasts.
-        if message.kind == "SYNC" || message.datagram.is_sealed {
+        if message.kind.is_sync() || message.datagram.is_sealed {
             return;
         }
 
@@ -65,7 +65,7 @@ impl Broadcasts {
             let is_own = entry["sourceNode"] == message.sender;
             let version = (key.clone(), timestamp);
             if let Some(known) = self.new.get_mut(&version) {
-                known.is_broadcast |= message.is_broadcast();
+                known.is_broadcast |= message.kind.is_broadcast();
                 continue;
             }
 
@@ -90,7 +90,7 @@ impl Broadcasts {
                 );
                 let actual = "only probes and answers have it";
                 let failure = message.failure("MGP1-DIS-003", expected, actual);
-                let is_broadcast = message.is_broadcast();
+                let is_broadcast = message.kind.is_broadcast();
                 self.new.insert(version, NewEntry { is_own, is_broadcast, at: now, failure });
             }
         }
@@ -106,7 +106,7 @@ impl Broadcasts {
         rules: &mut Rules,
     ) {
         let Some(before) = self.written.insert(key.to_owned(), timestamp) else { return };
-        if before == timestamp || !message.is_broadcast() {
+        if before == timestamp || !message.kind.is_broadcast() {
             return;
         }
 
@@ -133,7 +133,7 @@ impl Broadcasts {
 
             let first_arrival = Arrival { at: message.datagram.at, is_by_sync: false };
             let arrival = self.received.entry(version).or_insert(first_arrival);
-            arrival.is_by_sync |= message.kind == "SYNC";
+            arrival.is_by_sync |= message.kind.is_sync();
         }
         has_new
     }

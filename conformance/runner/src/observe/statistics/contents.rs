@@ -47,7 +47,7 @@ impl Contents {
     pub(super) fn on_new_updated(&mut self, is_first: bool, message: &ObservedMessage<'_>) {
         // A new node has no members, so its first message is a PING or an answer to one.
         self.has_kept_members = !is_first
-            && (matches!(message.kind, "GOSSIP" | "SYNC") || message.heartbeats.is_some());
+            && (message.kind.is_gossip() || message.kind.is_sync() || message.heartbeats.is_some());
         self.alive.clear();
         self.written.clear();
     }
@@ -62,7 +62,7 @@ impl Contents {
         // that is less than half full.
         let room = (settings.max_packet_size / 2).saturating_sub(message.datagram.payload.len());
         let interval = settings.interval;
-        if message.kind == "PONG" {
+        if message.kind.is_pong() {
             self.check_updated(message, rules);
         }
 
@@ -76,11 +76,11 @@ impl Contents {
 
         // A node with keys sends entries in a separate message.
         let has_entries =
-            message.is_round() || (message.kind == "PONG" && message.heartbeats.is_some());
+            message.is_round() || (message.kind.is_pong() && message.heartbeats.is_some());
         if has_entries && !message.datagram.is_sealed {
             self.check_entries(message, interval, room, rules);
         }
-        if message.kind != "SYNC" {
+        if !message.kind.is_sync() {
             self.note_writes(message);
         }
     }

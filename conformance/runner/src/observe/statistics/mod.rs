@@ -23,7 +23,8 @@ use serde_json::{Map, Value};
 
 use super::ObservedViolation;
 use super::capture::CapturedDatagram;
-use crate::verdict::Violation;
+use crate::oracle::Message;
+use crate::verdict::{MessageKind, Violation};
 use answers::Requests;
 use broadcasts::Broadcasts;
 use contents::Contents;
@@ -34,7 +35,7 @@ use sync::SyncHistory;
 /// The parts of a message that the rules are about.
 struct ObservedMessage<'a> {
     datagram: &'a CapturedDatagram,
-    kind: &'a str,
+    kind: MessageKind,
     sender: &'a str,
     updated: u64,
     timestamp: u64,
@@ -48,13 +49,13 @@ struct ObservedMessage<'a> {
 }
 
 impl<'a> ObservedMessage<'a> {
-    fn new(datagram: &'a CapturedDatagram, message: &'a Value) -> Self {
+    fn new(datagram: &'a CapturedDatagram, message: &'a Message) -> Self {
         let data = &message["data"];
         let text = |value: &'a Value| value.as_str().unwrap_or_default();
         let number = |name: &str| message[name].as_u64().unwrap_or_default();
         Self {
             datagram,
-            kind: text(&message["type"]),
+            kind: message.kind,
             sender: text(&message["senderId"]),
             updated: number("updated"),
             timestamp: number("timestamp"),
@@ -78,25 +79,9 @@ impl<'a> ObservedMessage<'a> {
         ObservedViolation::new(self.datagram, Violation::new(requirement, expected, actual))
     }
 
-    fn is_probe(&self) -> bool {
-        matches!(self.kind, "PING" | "GOSSIP") && self.ping_id.is_some()
-    }
-
     /// Whether this is the GOSSIP that a node sends in each round (MGP1-DIS-001).
     fn is_round(&self) -> bool {
-        self.kind == "GOSSIP" && self.ping_id.is_some()
-    }
-
-    fn is_broadcast(&self) -> bool {
-        self.kind == "GOSSIP" && self.ping_id.is_none()
-    }
-
-    fn is_request(&self) -> bool {
-        self.kind == "SYNC" && self.digests.is_some()
-    }
-
-    fn is_response(&self) -> bool {
-        self.kind == "SYNC" && self.digests.is_none()
+        self.kind == MessageKind::GossipProbe
     }
 }
 
@@ -155,7 +140,7 @@ impl Statistics {
     }
 
     /// Notes a message that comes from the address that it names.
-    pub(super) fn record_message(&mut self, datagram: &CapturedDatagram, message: &Value) {
+    pub(super) fn record_message(&mut self, datagram: &CapturedDatagram, message: &Message) {
         let message = &ObservedMessage::new(datagram, message);
         let node = self.nodes.entry(message.datagram.from).or_default();
         if node.updated != message.updated {
@@ -183,7 +168,7 @@ impl Statistics {
         let to = message.datagram.to;
         let Some(request) = self.requests.answer(message) else { return };
         let has_entries = message.entries.is_some_and(|entries| !entries.is_empty());
-        if request.kind == "PING" && (message.heartbeats.is_some() || has_entries) {
+        if request.kind.is_ping() && (message.heartbeats.is_some() || has_entries) {
             let failure = self.too_full.entry(from).or_insert_with(|| {
                 let expected = "only metadata in the answer to a PING";
                 let actual = message.data.to_string();
@@ -194,16 +179,16 @@ impl Statistics {
 
         let updated = self.nodes.get(&to).map(|sender| sender.updated);
         let node = self.nodes.entry(from).or_default();
-        if message.is_response() && message.prefix.is_empty() {
+        if message.kind.is_sync_response() && message.prefix.is_empty() {
             // `check_responses` later fills in what the response lacks.
             let failure = message.failure("MGP1-SYN-003", "", "neither");
             node.sync.responses.push((message.data.clone(), failure));
         }
 
         // A node adds heartbeats to its answer only if it has verified the sender of the GOSSIP.
-        let is_verified = match request.kind.as_str() {
-            "PING" => node.verified.get(&to).copied() == updated,
-            "GOSSIP" => request.is_verified,
+        let is_verified = match request.kind {
+            MessageKind::Ping => node.verified.get(&to).copied() == updated,
+            MessageKind::GossipProbe => request.is_verified,
             _ => true,
         };
         if request.answers.len() != 1 || is_verified {
@@ -222,7 +207,9 @@ impl Statistics {
         let mut findings: Vec<(SocketAddr, ObservedViolation)> =
             self.too_full.into_iter().collect();
 
-        let silences = ["GOSSIP", "SYNC"].iter().flat_map(|kind| self.requests.silences(kind));
+        let silences = [MessageKind::GossipProbe, MessageKind::SyncRequest]
+            .into_iter()
+            .flat_map(|kind| self.requests.silences(kind));
         let silences = silences.filter(|record| !self.unreadable.contains(&record.node));
         for record in silences.chain(self.requests.repetitions()) {
             if let Some(failure) = record.rule.broken(record.expected_rate, nodes) {
@@ -259,20 +246,20 @@ impl NodeHistory {
         self.sync.expected.count_overdue(overdue, rules.entry("follows responses").or_default());
         self.expected_probes.count_overdue(overdue, rules.entry("probes senders").or_default());
 
-        if message.is_request() {
+        if message.kind.is_sync_request() {
             self.sync.on_request(message, rules);
-        } else if message.is_probe() {
+        } else if message.kind.is_probe() {
             self.contact(message.datagram.to, message.datagram.at, settings);
         }
     }
 
     fn on_received(&mut self, message: &ObservedMessage<'_>, settings: &Settings) {
-        if message.kind == "PONG" {
+        if message.kind.is_pong() {
             self.verified.insert(message.datagram.from, message.updated);
             self.contact(message.datagram.from, message.datagram.at, settings);
         }
         let has_new = self.broadcasts.on_received(message);
-        if message.is_response() {
+        if message.kind.is_sync_response() {
             self.sync.on_received(message, has_new);
         }
     }

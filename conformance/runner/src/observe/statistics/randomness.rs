@@ -45,7 +45,7 @@ pub(super) struct Randomness {
 impl Randomness {
     pub(super) fn on_sent(&mut self, message: &ObservedMessage<'_>) {
         self.most_members = self.most_members.max(message.heartbeats.map_or(0, |all| all.len()));
-        if message.is_probe() {
+        if message.kind.is_probe() {
             self.targets.insert(message.datagram.to);
         }
         if message.is_round() {

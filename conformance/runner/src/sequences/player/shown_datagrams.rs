@@ -60,8 +60,8 @@ impl Subject {
     fn includes(self, bytes: &[u8]) -> bool {
         let decoded = oracle::decode(bytes);
         decoded.message().is_none_or(|message| match self {
-            Self::Times(kinds) => kinds.iter().any(|kind| kind.covers(message)),
-            Self::Contents(kind) => kind.covers(message),
+            Self::Times(kinds) => kinds.iter().any(|kind| kind.covers(message.kind)),
+            Self::Contents(kind) => kind.covers(message.kind),
             Self::State => false,
         })
     }

@@ -147,8 +147,8 @@ impl UdpHarness<'_> {
 
         // A node sends GOSSIPs only to members, so a GOSSIP after its PING shows that the peer joined.
         let received = peer.received_since(seen);
-        let mut after_ping = received.iter().skip_while(|message| message.kind() != "PING");
-        let gets_gossip = after_ping.any(|message| message.kind() == "GOSSIP");
+        let mut after_ping = received.iter().skip_while(|message| !message.kind().is_ping());
+        let gets_gossip = after_ping.any(|message| message.kind().is_gossip());
 
         // These checks run from the most specific reason for a failure to the most general.
         let no_heartbeats = "an answer without `heartbeats`";

@@ -3,8 +3,6 @@
 //! "None" alone would hide a message with a wrong field, type or destination, and those need other
 //! fixes than silence does.
 
-use serde_json::Value;
-
 use super::{ReceivedDatagram, UdpPeer};
 use crate::checks::Evidence;
 use crate::lock;
@@ -57,7 +55,7 @@ impl UdpPeer {
         sent.retain(|logged| logged.direction == Direction::Sent && logged.at_ms >= since_ms);
         let kinds = sent.iter().filter_map(|logged| {
             let decoded = oracle::decode(&sealed::readable(&logged.bytes));
-            Some((decoded.message().map_or(MessageKind::Any, MessageKind::of), logged.peer?))
+            Some((decoded.kind(), logged.peer?))
         });
         format!("from {since_ms} ms on, the peers got {}", count_messages(kinds))
     }
@@ -65,13 +63,12 @@ impl UdpPeer {
     /// Returns the messages of that kind which a wait has seen, but not accepted.
     fn passed_over(&self, wait: VainWait, kind: MessageKind) -> Vec<ReceivedDatagram> {
         // An earlier reply belongs to an earlier request.
-        let is_reply = matches!(kind, MessageKind::Pong | MessageKind::SyncResponse);
-        let earliest = self.last_sent().filter(|_| is_reply).map_or(0, |request| request.at_ms);
+        let earliest =
+            self.last_sent().filter(|_| kind.is_reply()).map_or(0, |request| request.at_ms);
 
         let inbox = lock(&self.shared.inbox);
         let is_of_kind = |received: &&ReceivedDatagram| {
-            received.at_ms >= earliest
-                && kind.covers(received.decoded.message().unwrap_or(&Value::Null))
+            received.at_ms >= earliest && kind.covers(received.kind())
         };
         inbox.iter().take(wait.until).skip(wait.seen).filter(is_of_kind).cloned().collect()
     }
@@ -80,9 +77,9 @@ impl UdpPeer {
 /// Names the field by which a case recognizes a message of this type.
 fn particulars(message: &ReceivedDatagram) -> String {
     let (name, value) = match message.kind() {
-        "SYNC" => ("prefix", message.get("data/prefix").clone()),
-        "PONG" => ("pingId", message.get("data/pingId").clone()),
-        "GOSSIP" => {
+        kind if kind.is_sync() => ("prefix", message.get("data/prefix").clone()),
+        kind if kind.is_pong() => ("pingId", message.get("data/pingId").clone()),
+        kind if kind.is_gossip() => {
             let entries = message.get("data/localData").as_object();
             ("keys", entries.into_iter().flat_map(|entries| entries.keys().cloned()).collect())
         }

@@ -45,9 +45,7 @@ impl UdpPeer {
     /// # Errors
     /// MGP1-LIV-001 after a timeout.
     pub fn wait_for_answer(&self, id: &str) -> Result<ReceivedDatagram, CaseError> {
-        let is_answer = |received: &ReceivedDatagram| {
-            received.kind() == "PONG" && received.get("data/pingId") == id
-        };
+        let is_answer = |received: &ReceivedDatagram| received.answers(id);
         let answer = self.wait_since(0, is_answer);
 
         let expected = format!("a PONG with the pingId {id:?} within {:?}", self.timeout);
@@ -75,9 +73,7 @@ impl UdpPeer {
         for _ in 0..QUICK_ATTEMPTS {
             let seen = self.received_count();
             let id = send();
-            let is_answer = |received: &ReceivedDatagram| {
-                received.kind() == "PONG" && received.get("data/pingId") == &*id
-            };
+            let is_answer = |received: &ReceivedDatagram| received.answers(&id);
             if let Some(answer) = self.wait_within(seen, self.timeout / 4, is_answer) {
                 return Ok(answer);
             }
@@ -189,9 +185,7 @@ impl UdpPeer {
         timeout: Duration,
     ) -> Option<ReceivedDatagram> {
         let is_response = |received: &ReceivedDatagram| {
-            received.kind() == "SYNC"
-                && received.get("data/prefix") == prefix
-                && received.get("data/digests").is_null()
+            received.kind().is_sync_response() && received.get("data/prefix") == prefix
         };
         self.wait_within(seen, timeout, is_response)
     }

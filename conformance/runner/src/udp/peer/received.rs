@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::queries::PROBE_PREFIX;
 use crate::checks::Evidence;
 use crate::oracle::{Decoded, Extensions};
-use crate::verdict::{Direction, LoggedDatagram};
+use crate::verdict::{Direction, LoggedDatagram, MessageKind};
 
 /// A datagram that a peer received.
 #[derive(Debug, Clone)]
@@ -37,13 +37,13 @@ impl Evidence for ReceivedDatagram {
 impl ReceivedDatagram {
     /// The field at a path of names separated by `/`, or null.
     pub fn get(&self, path: &str) -> &Value {
-        let message = self.decoded.message().unwrap_or(&Value::Null);
+        let message = self.decoded.json();
         path.split('/').try_fold(message, |place, name| place.get(name)).unwrap_or(&Value::Null)
     }
 
-    /// The message type, or an empty text.
-    pub fn kind(&self) -> &str {
-        self.get("type").as_str().unwrap_or_default()
+    /// The kind of the message, or `Any` if the datagram is invalid.
+    pub fn kind(&self) -> MessageKind {
+        self.decoded.kind()
     }
 
     /// The node's wall clock when it sent this, in milliseconds. Delays of the suite do not
@@ -55,7 +55,7 @@ impl ReceivedDatagram {
     /// Whether recent entries can belong to this message (MGP1-DIS-002, MGP1-LIV-002). A node with
     /// keys sends those entries in a *follow-up*, a GOSSIP that looks like a broadcast.
     pub(crate) fn can_have_follow_up(&self) -> bool {
-        self.is_gossip_probe() || self.kind() == "PONG" && !self.get("data/heartbeats").is_null()
+        self.is_gossip_probe() || self.kind().is_pong() && !self.get("data/heartbeats").is_null()
     }
 
     /// Whether it is a GOSSIP without a `pingId` that has this key.
@@ -73,9 +73,14 @@ impl ReceivedDatagram {
         self.get("data/heartbeats").get(address.to_string())?.as_u64()
     }
 
+    /// Whether it is a PONG with this `pingId`.
+    pub(crate) fn answers(&self, ping_id: &str) -> bool {
+        self.kind().is_pong() && self.get("data/pingId") == ping_id
+    }
+
     /// Whether it is a PONG whose `pingId` the case has chosen itself, for example in a vector.
     pub(crate) fn answers_handmade_probe(&self) -> bool {
-        self.kind() == "PONG" && !self.has_ping_id_with(PROBE_PREFIX)
+        self.kind().is_pong() && !self.has_ping_id_with(PROBE_PREFIX)
     }
 
     pub(super) fn has_ping_id_with(&self, prefix: &str) -> bool {
@@ -84,16 +89,16 @@ impl ReceivedDatagram {
 
     /// Whether it is a GOSSIP without a `pingId`.
     pub fn is_broadcast(&self) -> bool {
-        self.kind() == "GOSSIP" && !self.is_probe()
+        self.kind().is_broadcast()
     }
 
     /// Whether it is a GOSSIP with a `pingId`.
     pub(crate) fn is_gossip_probe(&self) -> bool {
-        self.kind() == "GOSSIP" && self.is_probe()
+        self.kind() == MessageKind::GossipProbe
     }
 
     /// Whether it is a probe: a PING, or a GOSSIP with a `pingId`.
     pub fn is_probe(&self) -> bool {
-        matches!(self.kind(), "PING" | "GOSSIP") && !self.get("data/pingId").is_null()
+        self.kind().is_probe()
     }
 }

@@ -129,7 +129,7 @@ impl PeerState {
         let mut inbox = lock(&self.inbox);
         self.respond_to(&received);
 
-        if received.kind() == "PONG" && received.has_ping_id_with(BARRIER_PREFIX) {
+        if received.kind().is_pong() && received.has_ping_id_with(BARRIER_PREFIX) {
             lock(&self.barriers).push(received.get("data/pingId").clone());
         } else {
             inbox.push(received);
@@ -156,7 +156,7 @@ impl PeerState {
 
         if received.is_probe() {
             let mut data = json!({"pingId": received.get("data/pingId"), "metadata": {}});
-            if received.kind() == "GOSSIP" && !heartbeats.is_null() {
+            if received.kind().is_gossip() && !heartbeats.is_null() {
                 data["heartbeats"] = heartbeats;
             }
             // The node measures clock skew with this timestamp, so it must not include delays.

@@ -129,7 +129,7 @@ fn bind_peer(node: SocketAddr) -> Result<UdpPeer, Problem> {
 }
 
 fn is_ping(received: &ReceivedDatagram) -> bool {
-    received.kind() == "PING"
+    received.kind().is_ping()
 }
 
 /// The steps after the node has started.
@@ -182,7 +182,7 @@ impl NodeSteps<'_, '_> {
             "it gossips with a member",
             "a GOSSIP with a pingId",
             "MGP1-DIS-001",
-            |received| received.kind() == "GOSSIP" && received.is_probe(),
+            |received| received.is_gossip_probe(),
         )?;
 
         let entry =
@@ -203,7 +203,7 @@ impl NodeSteps<'_, '_> {
             "it responds to SYNC",
             "a SYNC without `digests`",
             "MGP1-SYN-002",
-            |received| received.kind() == "SYNC" && received.get("data/digests").is_null(),
+            |received| received.kind().is_sync_response(),
         )?;
 
         // Many JSON libraries write an empty map as `[]` or `null`.

@@ -266,7 +266,7 @@ impl<'a> LivePeers<'a> {
     /// Extends a patient peers's warm-up if this is the node's first message of its kind.
     fn note_kind(&mut self, datagram: &[u8]) {
         let decoded = oracle::decode(&sealed::readable(datagram));
-        let message = decoded.message().unwrap_or(&Value::Null);
+        let message = decoded.json();
         let data = &message["data"];
         let known = self.delivered_kinds.len();
 
@@ -306,13 +306,13 @@ impl<'a> LivePeers<'a> {
     /// Handles a datagram of the node.
     pub(super) fn receive(&mut self, sent: SentDatagram) {
         self.clock.note_delay(self.now().abs_diff(sent.at));
-        let is_leave = self.state != NodeState::Running && sent.kind() == "MEMBERSHIP";
+        let is_leave = self.state != NodeState::Running && sent.kind().is_leave();
         if is_leave {
             self.state = NodeState::Left;
         }
 
         let data = &sent.message["data"];
-        let is_reply = sent.kind() == "PONG" || (sent.kind() == "SYNC" && !sent.is_request());
+        let is_reply = sent.kind().is_reply();
         let id = data["pingId"].as_str().or(data["prefix"].as_str()).unwrap_or_default();
         let question = QuestionId { source: sent.to, id: id.to_owned() };
         if is_reply && let Some(reply) = self.questions.get_mut(&question) {
@@ -325,7 +325,7 @@ impl<'a> LivePeers<'a> {
         let is_asking = self.questions.keys().any(|question| question.source == sent.to);
         let is_observer = Some(sent.to) == self.setup.observer;
         let is_late_reply = is_reply && id.starts_with(QUESTION_PREFIX);
-        let is_caused_by_question = is_asking && !is_observer && sent.kind() == "PING";
+        let is_caused_by_question = is_asking && !is_observer && sent.kind().is_ping();
         if is_late_reply || is_caused_by_question || sent.to == self.setup.barrier {
             return;
         }
@@ -333,10 +333,10 @@ impl<'a> LivePeers<'a> {
         self.let_peer_reply(&sent);
 
         // Timers send probes to peers, and they can fire just as a step begins.
-        let is_first_probe = sent.kind() == "PING"
+        let is_first_probe = sent.kind().is_ping()
             && self.sender == Some(sent.to)
             && self.scripted.get(sent.to).is_none();
-        let is_broadcast = sent.kind() == "GOSSIP" && !sent.is_probe();
+        let is_broadcast = sent.kind().is_broadcast();
         let is_reaction =
             is_leave || (self.sender.is_some() && (is_reply || is_first_probe || is_broadcast));
         if !is_observer {

@@ -128,8 +128,7 @@ impl Link for VirtualLink<'_> {
             Fault::DropFrom(time) => self.mono >= time,
             Fault::DropAnswersUntil(time) => {
                 let decoded = oracle::decode(&sealed::readable(datagram));
-                self.mono < time
-                    && decoded.message().is_some_and(|message| message["type"] == "PONG")
+                self.mono < time && decoded.kind().is_pong()
             }
         };
 

@@ -109,7 +109,7 @@ fn exchange_heartbeats(
     let message = json!({"type": "GOSSIP", "timestamp": timestamp, "data": data});
     runner.play(json!({"at": 2_000, "receive": {"from": from, "message": message}}))?;
 
-    let answer = runner.sent.iter().rfind(|sent| sent.kind() == "PONG");
+    let answer = runner.sent.iter().rfind(|sent| sent.kind().is_pong());
     Ok(answer.map_or(Value::Null, |pong| pong.message["data"]["heartbeats"].clone()))
 }
 

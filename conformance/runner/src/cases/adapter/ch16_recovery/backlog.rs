@@ -181,7 +181,7 @@ fn reply(
         let entries = delivered.add(peer);
         let data = json!({"pingId": asked["pingId"], "heartbeats": {}, "localData": entries});
         runner.receive_now(peer.address, "PONG", data)
-    } else if sent.is_request() {
+    } else if sent.kind().is_sync_request() {
         let prefix = asked["prefix"].as_str().unwrap_or_default();
         let data = json!({"prefix": prefix, "localData": delivered.first_below(prefix)});
         runner.receive_now(peer.address, "SYNC", data)

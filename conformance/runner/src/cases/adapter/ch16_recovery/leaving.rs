@@ -80,7 +80,7 @@ fn wait_for_rebroadcast(runner: &mut TimelineRunner<'_>, keys: &[String]) -> Res
     let expected = format!("its last {} writes to be broadcast again within 2 s", keys.len());
     runner.wait_for(ROUND_TIME, |runner| {
         for sent in &runner.sent {
-            broadcasts += usize::from(MessageKind::Broadcast.covers(&sent.message));
+            broadcasts += usize::from(sent.kind().is_broadcast());
             let entries = sent.message["data"]["localData"].as_object();
             for key in entries.into_iter().flat_map(Map::keys) {
                 missing.remove(key);
@@ -173,7 +173,7 @@ fn wait_for_round(
     while runner.now().mono < deadline {
         runner.play(json!({"at": runner.now().mono + 2 * MAX_PROBE_DELAY}))?;
 
-        let is_broadcast = |sent: &SentDatagram| sent.kind() == "GOSSIP" && !sent.is_probe();
+        let is_broadcast = |sent: &SentDatagram| sent.kind().is_broadcast();
         let Some(last) = runner.sent.iter().rposition(is_broadcast) else { continue };
         let end = runner.sent[last].at + MAX_PROBE_DELAY;
         runner.advance(end)?;

@@ -107,9 +107,8 @@ fn rate_limit() -> Case {
                 let now = start + delay;
                 runner.advance(now)?;
                 runner.tick(now)?;
-                let is_recent_reply = |sent: &&SentDatagram| {
-                    sent.kind() == "GOSSIP" && !sent.is_probe() && now - sent.at <= window
-                };
+                let is_recent_reply =
+                    |sent: &&SentDatagram| sent.kind().is_broadcast() && now - sent.at <= window;
                 let replies = |runner: &TimelineRunner<'_>| {
                     runner.sent.iter().filter(is_recent_reply).count()
                 };

@@ -192,14 +192,14 @@ fn check_encoded(
 
 /// Makes sure that a refusal is meaningful, because an encoder could refuse everything.
 fn check_encodes_a_ping(vector: &Encode, adapter: &mut dyn Adapter) -> CodecResult {
-    let message = oracle::decode(ping().to_string().as_bytes()).to_value()["message"].take();
+    let message = oracle::decode(ping().to_string().as_bytes()).json().clone();
     let request = json!({"op": "encode", "message": message});
     let response = adapter.request(with_keys(request, vector.keys.as_deref(), vector.wall))?;
 
     let sender = Sender { cluster: String::new(), ..sender(vector) };
     if let Some(datagram) = encoded_datagram(&response)
         && let Ok(decoded) = oracle::check_datagram(&datagram, &sender, None)
-        && decoded.message == message
+        && decoded.message.json == message
     {
         return Ok(());
     }

@@ -143,7 +143,7 @@ fn encoding(seed: Seed) -> Case {
     ));
     case.through_adapter(Needs::Codec, move |adapter| {
         let meanings = messages().prop_filter_map("an invalid message", |message| {
-            oracle::decode(message.to_string().as_bytes()).message().cloned()
+            oracle::decode(message.to_string().as_bytes()).message().map(|it| it.json.clone())
         });
         let seed = seed.number("generated: writes");
         check_random_inputs(adapter, seed, MESSAGES, meanings, check_encoded)

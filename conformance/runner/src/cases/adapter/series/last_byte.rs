@@ -18,7 +18,7 @@ use crate::oracle::store::path;
 use crate::spec::fixtures::{numbered_peers, one_peer};
 use crate::spec::limits::{ENTRY, PACKET_SIZE, PING_ID, SAFE_PACKET, TEXT};
 use crate::spec::message::{entry, registration};
-use crate::verdict::CaseError;
+use crate::verdict::{CaseError, MessageKind};
 use crate::virtual_time::{SentDatagram, TimelineRunner, WALL, config, run_timeline};
 
 /// The longest value that keeps an entry of these cases valid. The key and the other fields need
@@ -30,7 +30,7 @@ const BROADCAST_TIME: u64 = 20;
 const MEMBERS: u16 = 60;
 
 /// The types of message, for each of which a node selects entries in another way.
-const MESSAGE_TYPES: [&str; 3] = ["GOSSIP", "PONG", "SYNC"];
+const MESSAGE_TYPES: [MessageKind; 3] = [MessageKind::Gossip, MessageKind::Pong, MessageKind::Sync];
 
 pub(crate) fn cases(seed: Seed) -> Vec<Case> {
     let fault = "sends a datagram that is a few bytes too large, because it miscounts";
@@ -134,7 +134,7 @@ impl Packing {
                     Entry::Occupied(known) => known.into_mut(),
                     Entry::Vacant(new) => new.insert(self.offer_entries(adapter, count, length)?),
                 };
-                if sent.iter().any(|message| message.kind() == kind && holds_all(message)) {
+                if sent.iter().any(|message| kind.covers(message.kind()) && holds_all(message)) {
                     fits = length;
                 } else {
                     too_long = length;

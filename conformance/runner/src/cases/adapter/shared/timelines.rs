@@ -29,7 +29,7 @@ pub(crate) fn watch_gossips(
     run_timeline(adapter, rule, &config, WALL, &one_peer(), |runner| {
         runner.advance(JOINED_AT + WATCH_TIME)?;
         gossips.clone_from(&runner.sent);
-        gossips.retain(|sent| sent.at > JOINED_AT && sent.kind() == "GOSSIP");
+        gossips.retain(|sent| sent.at > JOINED_AT && sent.kind().is_gossip());
 
         let expected = format!("a GOSSIP in at least {MIN_GOSSIPS} of 30 rounds");
         runner

@@ -199,7 +199,7 @@ fn check_entries(
 
 /// Returns the meaning of a cell that a node without a cluster name accepts.
 fn accepted(cell: &Cell) -> Option<&Value> {
-    cell.meaning.message().filter(|message| message["cluster"] == "")
+    Some(cell.meaning.json()).filter(|message| message["cluster"] == "")
 }
 
 /// Returns the name and the value of the field that a reply repeats.
@@ -214,8 +214,8 @@ fn request_id(message: &Value) -> Option<(&'static str, &str)> {
 
 fn reply_id(reply: &ReceivedDatagram) -> Option<(&'static str, &str)> {
     let field = match reply.kind() {
-        "PONG" => "pingId",
-        "SYNC" if reply.get("data/digests").is_null() => "prefix",
+        MessageKind::Pong => "pingId",
+        MessageKind::SyncResponse => "prefix",
         _ => return None,
     };
     Some((field, reply.get("data")[field].as_str()?))

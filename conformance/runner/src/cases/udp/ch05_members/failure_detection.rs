@@ -350,7 +350,7 @@ fn check_silent_member_dies(
     let announcement = gone.last_sent();
 
     // Only an answer verifies the member again, so its PINGs and these heartbeats must not.
-    let first_ping = || gone.probes_since(seen).into_iter().find(|probe| probe.kind() == "PING");
+    let first_ping = || gone.probes_since(seen).into_iter().find(|probe| probe.kind().is_ping());
     harness.wait_until(|| {
         harness.in_any_order(|| {
             gone.send_probe("PING", json!({}));
@@ -457,7 +457,7 @@ fn paused_process() -> Case {
         let seen_by_unverified = unverified.received_count();
         node.resume();
 
-        let is_ping = |probe: &ReceivedDatagram| probe.kind() == "PING";
+        let is_ping = |probe: &ReceivedDatagram| probe.kind().is_ping();
         // A node that counts the pause marks its members DEAD in its first tick. This time covers
         // that tick and a correct node's next probe to the unverified member.
         let watch_time = Duration::from_millis(node.timing.suspect_timeout / 2);

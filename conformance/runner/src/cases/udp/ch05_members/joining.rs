@@ -231,7 +231,7 @@ impl Isolation {
         let is_probed = self.wait_for_probe(peer, 0);
         // A node that only forgets the address has at least probed it while the member was DEAD.
         let is_ping =
-            |probe: &ReceivedDatagram| probe.kind() == "PING" && probe.sent_at() > self.silent_at;
+            |probe: &ReceivedDatagram| probe.kind().is_ping() && probe.sent_at() > self.silent_at;
         let was_ever_probed = is_probed || peer.all_probes().iter().any(is_ping);
         check("MGP1-LIV-017", was_ever_probed)?;
         check(rule_if_none, is_probed)?;

@@ -13,7 +13,7 @@ use crate::implementation::NodeSettings;
 use crate::implementation::node::ready::{NO_SIGNAL, still_answers};
 use crate::spec::message::wall_ms;
 use crate::spec::requirements::RequirementId;
-use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::udp::{UdpHarness, UdpPeer};
 use crate::verdict::{CaseError, MessageKind, Origin, Violation};
 
 /// How many `gossipInterval`s a node runs before its signal, because a program may install its
@@ -89,7 +89,7 @@ fn check_leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError>
     for (peer, state) in [(&alive, "an ALIVE"), (&suspect, "a SUSPECT")] {
         // The process has exited, so its message has been sent, and the peer only has to read it.
         let reading_time = harness.timeout() / 4;
-        let leave = peer.wait_within(0, reading_time, is_leave);
+        let leave = peer.wait_within(0, reading_time, |message| message.kind().is_leave());
         if left_at.is_none() && leave.is_none() {
             check_signal_was_handled(signal, status)?;
         }
@@ -110,13 +110,9 @@ fn check_leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError>
     expect("MGP1-LIV-020", expected).that(status == 0, format!("status {status}"))
 }
 
-fn is_leave(received: &ReceivedDatagram) -> bool {
-    received.kind() == "MEMBERSHIP"
-}
-
 fn check_nothing_follows_leave(peer: &UdpPeer) -> Result<(), CaseError> {
     let received = peer.all_received();
-    let mut since_leave = received.iter().skip_while(|message| !is_leave(message));
+    let mut since_leave = received.iter().skip_while(|message| !message.kind().is_leave());
     let leave = since_leave.next();
     let next = since_leave.next();
     expect("MGP1-LIV-019", "no datagram after the MEMBERSHIP message")

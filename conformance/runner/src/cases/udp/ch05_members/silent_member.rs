@@ -147,7 +147,7 @@ impl Silence {
         }
 
         let mut answers = watcher.received_since(seen_by_watcher);
-        answers.retain(|answer| answer.kind() == "PONG" && is_for_a_member(answer));
+        answers.retain(|answer| answer.kind().is_pong() && is_for_a_member(answer));
         // A longer pause, together with a tick, can take a correct node beyond the `margin`.
         let max_pause = interval / 2;
         let was_steady = sorted_gaps(&answers).last().is_some_and(|gap| *gap <= max_pause);
@@ -159,7 +159,7 @@ impl Silence {
         let (while_alive, afterward) = answers.into_iter().partition(has_heartbeat);
 
         let (gossips, pings) =
-            lost.probes_since(seen_by_lost).into_iter().partition(|probe| probe.kind() == "GOSSIP");
+            lost.probes_since(seen_by_lost).into_iter().partition(|probe| probe.kind().is_gossip());
         let late_answer = late_probe.and_then(|id| late.wait_for_answer(&id).ok());
 
         Ok(Self {
@@ -512,7 +512,7 @@ impl<'a> SilentGroup<'a> {
         for (peer, start) in peers.iter().zip(starts) {
             let mut probes = peer.all_probes();
             let window = start + IMMEDIATE_PROBE_TIME..start + duration;
-            probes.retain(|probe| probe.kind() == "GOSSIP" && window.contains(&probe.sent_at()));
+            probes.retain(|probe| probe.kind().is_gossip() && window.contains(&probe.sent_at()));
             if sorted_gaps(&probes).iter().any(|gap| *gap < limit) {
                 probed_fast += 1;
             }

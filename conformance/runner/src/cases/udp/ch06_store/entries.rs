@@ -163,8 +163,7 @@ impl<'a> Writer<'a> {
     }
 
     fn check_entries_of_command(&self) -> Result<(), CaseError> {
-        let is_broadcast =
-            |message: &ReceivedDatagram| message.is_broadcast() && message.entry("plain").is_some();
+        let is_broadcast = |message: &ReceivedDatagram| message.is_broadcast_of("plain");
         let expected = "a broadcast of the entries of the command as soon as there is a member";
         expect("MGP1-DIS-004", expected)
             .some_or(self.peer.wait_for(is_broadcast), self.peer.lacks(MessageKind::Broadcast))?;

@@ -217,7 +217,7 @@ fn gossips_since(peers: &[UdpPeer], time: u64) -> (Vec<&UdpPeer>, Vec<ReceivedDa
     for peer in peers {
         gossips.extend(peer.all_probes().into_iter().map(|probe| (peer, probe)));
     }
-    gossips.retain(|(_, received)| received.kind() == "GOSSIP" && received.sent_at() > time);
+    gossips.retain(|(_, received)| received.kind().is_gossip() && received.sent_at() > time);
     gossips.sort_by_key(|(_, received)| received.sent_at());
     gossips.into_iter().unzip()
 }

@@ -64,7 +64,7 @@ pub(super) fn message_types() -> Case {
 /// Recognizes the replies to the probes and to the request of [`message_types`].
 fn is_reply_to_plain_message(received: &ReceivedDatagram) -> bool {
     let ping_id = received.get("data/pingId").as_str().unwrap_or_default();
-    let is_answer = received.kind() == "PONG" && ping_id.starts_with("plain-");
+    let is_answer = received.kind().is_pong() && ping_id.starts_with("plain-");
     is_answer || received.get("data/prefix") == "abc"
 }
 

@@ -51,7 +51,7 @@ pub(super) fn reflected_datagram() -> Case {
 
         let id = probe.get("data/pingId");
         let is_answer =
-            |reply: &ReceivedDatagram| reply.kind() == "PONG" && reply.get("data/pingId") == id;
+            |reply: &ReceivedDatagram| reply.kind().is_pong() && reply.get("data/pingId") == id;
         let pong = peer.received_since(seen).into_iter().find(is_answer);
         expect("MGP1-ENV-006", "no answer to a probe of the node itself")
             .showing(&probe)
@@ -152,8 +152,9 @@ fn check_later_writes_remain(peer: &UdpPeer, when: &str) -> Result<(), CaseError
 
 fn check_received_at_most(most: usize, peer: &UdpPeer, name: &str) -> Result<(), CaseError> {
     let received = peer.all_received();
-    let is_small = |received: &ReceivedDatagram| matches!(received.kind(), "PING" | "PONG");
-    let kinds: Vec<&str> = received.iter().map(ReceivedDatagram::kind).collect();
+    let is_small =
+        |received: &ReceivedDatagram| received.kind().is_ping() || received.kind().is_pong();
+    let kinds: Vec<&str> = received.iter().map(|it| it.kind().type_name()).collect();
     let expected = format!("at most {most} PINGs and PONGs to the {name} of replayed datagrams");
     expect("MGP1-DIS-006", expected)
         .that(received.len() <= most && received.iter().all(is_small), kinds.join(", "))

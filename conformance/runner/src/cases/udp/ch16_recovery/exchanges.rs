@@ -248,7 +248,7 @@ fn make_dead(harness: &UdpHarness<'_>, node: &Node, member: &UdpPeer) -> Result<
     let seen = member.received_count();
     let is_dead = harness.wait_longer(Duration::from_millis(node.timing.verify_timeout), || {
         member.send("MEMBERSHIP", json!({}));
-        let is_ping = |message: &ReceivedDatagram| message.kind() == "PING";
+        let is_ping = |message: &ReceivedDatagram| message.kind().is_ping();
         let pause = harness.timeout() / MESSAGES_PER_TIMEOUT;
         Ok(member.wait_within(seen, pause, is_ping).is_some())
     })?;

@@ -157,7 +157,7 @@ impl LeavingNode {
     /// How many milliseconds after the signal the node sent its leave message, if it has.
     fn left_after(&self) -> Option<u64> {
         let received = self.member.received_since(self.seen);
-        let leave = received.iter().find(|message| message.kind() == "MEMBERSHIP")?;
+        let leave = received.iter().find(|message| message.kind().is_leave())?;
         Some(leave.sent_at().saturating_sub(self.signaled))
     }
 

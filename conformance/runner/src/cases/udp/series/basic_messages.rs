@@ -38,7 +38,7 @@ fn plain_ping() -> Case {
         let answered = peer.ping_and_wait();
 
         let pong_elsewhere =
-            elsewhere.all_received().into_iter().find(|message| message.kind() == "PONG");
+            elsewhere.all_received().into_iter().find(|message| message.kind().is_pong());
         let misdirected = if answered.is_err() { pong_elsewhere } else { None };
         let expected = format!("the answer to a PING at its UDP source address {}", peer.address());
         let actual = format!("an answer at {}, the `address` in the PING", elsewhere.address());

@@ -75,7 +75,7 @@ pub(crate) fn send_and_find_answered(
     let received = peer.received_since(seen);
     for (ping_id, what, logged) in sent {
         let is_answer = |reply: &ReceivedDatagram| {
-            reply.kind() == "PONG" && reply.get("data/pingId") == &ping_id
+            reply.kind().is_pong() && reply.get("data/pingId") == &ping_id
         };
         if received.iter().any(is_answer) {
             return Ok(Some((what, logged)));

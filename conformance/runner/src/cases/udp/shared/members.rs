@@ -72,7 +72,7 @@ pub(crate) fn check_was_not_pinged(
     let has_heartbeats = |message: &&ReceivedDatagram| !message.get("data/heartbeats").is_null();
     let joined = received.iter().find(has_heartbeats).map_or(u64::MAX, ReceivedDatagram::sent_at);
     let ping =
-        received.iter().find(|message| message.kind() == "PING" && message.sent_at() > joined);
+        received.iter().find(|message| message.kind().is_ping() && message.sent_at() > joined);
 
     expect(requirement, format!("{} to stay a member after {after}", member.address()))
         .about(Topic::Peer(member.address()))

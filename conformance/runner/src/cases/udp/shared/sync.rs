@@ -9,7 +9,7 @@ use crate::udp::{ReceivedDatagram, UdpPeer};
 use crate::verdict::CaseError;
 
 pub(crate) fn is_request(received: &ReceivedDatagram) -> bool {
-    received.kind() == "SYNC" && !received.get("data/digests").is_null()
+    received.kind().is_sync_request()
 }
 
 pub(crate) fn starts_exchange(message: &ReceivedDatagram) -> bool {

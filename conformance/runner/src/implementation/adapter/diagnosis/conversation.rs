@@ -12,7 +12,7 @@ use super::rules::{FIELDS, Mistake, RESPONDS, Rule, WAKE};
 use crate::implementation::adapter::Adapter;
 use crate::implementation::adapter::fields::FieldWatcher;
 use crate::oracle::pattern::short;
-use crate::oracle::{self, Decoded};
+use crate::oracle::{self, Decoded, Message};
 use crate::spec::message;
 
 pub(super) const PEER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9001);
@@ -50,7 +50,7 @@ pub(super) struct Conversation<'a> {
     /// How far the peer's wall clock is ahead of the node's.
     pub(super) peer_skew: u64,
     /// The messages that the node has sent to the peer.
-    pub(super) sent: Vec<Value>,
+    pub(super) sent: Vec<Message>,
     pub(super) events: Vec<Value>,
 }
 
@@ -129,9 +129,7 @@ impl<'a> Conversation<'a> {
     }
 
     pub(super) fn answer_last_probe(&mut self) -> Played {
-        let is_probe =
-            |message: &&Value| message["type"] != "PONG" && message["data"]["pingId"].is_string();
-        let Some(probe) = self.sent.iter().rfind(is_probe) else {
+        let Some(probe) = self.sent.iter().rfind(|message| message.kind.is_probe()) else {
             return Err(Stop::NotChecked("the node did not probe its seed in time (MGP1-LIV-014)"));
         };
         self.deliver("PONG", json!({"pingId": probe["data"]["pingId"], "metadata": {}})).map(drop)
@@ -176,11 +174,11 @@ impl<'a> Conversation<'a> {
     }
 
     /// Delivers a PING, and returns the PONGs of the same response.
-    pub(super) fn ping(&mut self, id: &str) -> Played<Vec<Value>> {
+    pub(super) fn ping(&mut self, id: &str) -> Played<Vec<Message>> {
         let earlier = self.sent.len();
         self.deliver("PING", json!({"pingId": id}))?;
 
-        let pongs = self.sent[earlier..].iter().filter(|message| message["type"] == "PONG");
+        let pongs = self.sent[earlier..].iter().filter(|message| message.kind.is_pong());
         Ok(pongs.cloned().collect())
     }
 

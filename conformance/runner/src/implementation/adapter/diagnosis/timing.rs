@@ -16,7 +16,7 @@ const TOO_MANY_PROBES: usize = 5;
 
 /// Counts the probes so far, and forgets all messages.
 fn take_probes(node: &mut Conversation<'_>) -> usize {
-    node.sent.drain(..).filter(|message| message["type"] != "PONG").count()
+    node.sent.drain(..).filter(|message| !message.kind.is_pong()).count()
 }
 
 /// Checks that the node's timers run if the node gets the ticks that it asks for.

@@ -124,8 +124,7 @@ impl<'a> Player<'a> {
 
 fn is_bare_answer(datagram: &LoggedDatagram) -> bool {
     let decoded = decode(&sealed::readable(&datagram.bytes));
-    let is_bare = |it: &Value| it["type"] == "PONG" && it["data"]["heartbeats"].is_null();
-    decoded.message().is_some_and(is_bare)
+    decoded.kind().is_pong() && decoded.json()["data"]["heartbeats"].is_null()
 }
 
 /// A peer sees the state of a member, but none of its other fields.

@@ -459,7 +459,7 @@ impl<'a> BusyNode<'a> {
 
         // Only a DEAD member gets PINGs.
         for peer in self.crowd.gone() {
-            if peer.take_received().last().is_some_and(|message| message.kind() == "PING") {
+            if peer.take_received().last().is_some_and(|message| message.kind().is_ping()) {
                 self.dead.insert(peer.address());
             }
         }

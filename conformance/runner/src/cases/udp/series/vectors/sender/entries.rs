@@ -28,7 +28,7 @@ impl VectorSender<'_> {
     ) -> Result<(), CaseError> {
         let datagram = self.with_new_timestamps(&vector.data.datagram, offset);
         let (data, skipped) = match oracle::decode(&datagram) {
-            Decoded::Accepted { mut message, skipped } => (message["data"].take(), skipped),
+            Decoded::Accepted { mut message, skipped } => (message.json["data"].take(), skipped),
             Decoded::Rejected { .. } => (json!({}), Vec::new()),
         };
         let changes = self.expected_changes(&data["localData"], &skipped)?;

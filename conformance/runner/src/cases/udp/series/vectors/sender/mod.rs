@@ -8,11 +8,10 @@ mod entries;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::sent::SentVector;
 use super::{MAX_UDP_PAYLOAD, vectors_node};
-use crate::cases::udp::shared::sync;
 use crate::cases::udp::shared::timing::HOUR;
 use crate::checks::expect;
 use crate::oracle;
@@ -63,7 +62,7 @@ pub(super) enum Treatment {
 /// Returns the treatment that suits the type of a datagram's message.
 pub(super) fn treatment(datagram: &[u8]) -> Treatment {
     let decoded = oracle::decode(datagram);
-    let message = decoded.message().unwrap_or(&Value::Null);
+    let message = decoded.json();
     let address = message["address"].as_str().and_then(oracle::address);
     if address.is_some_and(|address| !address.ip().is_loopback()) {
         return Treatment::Withheld;
@@ -238,9 +237,7 @@ impl<'a> VectorSender<'a> {
 
             let is_request = !message["data"]["digests"].is_null();
             let has_response = self.wait_for_effect(is_request && sent.is_accepted(), || {
-                let is_response = |message: &ReceivedDatagram| {
-                    message.kind() == "SYNC" && !sync::is_request(message)
-                };
+                let is_response = |message: &ReceivedDatagram| message.kind().is_sync_response();
                 Ok(peer.all_received().iter().any(is_response))
             })?;
 
