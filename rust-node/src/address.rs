@@ -41,7 +41,7 @@ impl Address {
 
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let (host, port) = text.rsplit_once(':')?;
-        let host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        let host = match host.strip_circumfix('[', ']') {
             Some(v6) if v6.parse::<Ipv6Addr>().is_ok() => v6,
             None if is_name_or_ipv4(host) => host,
             _ => return None,
@@ -96,7 +96,7 @@ fn is_name_or_ipv4(host: &str) -> bool {
     // nginx reads `unix:80` as the path of a socket.
     !host.eq_ignore_ascii_case("unix")
         && host.len() <= MAX_NAME
-        && host.strip_suffix('.').unwrap_or(host).split('.').all(is_label)
+        && host.trim_suffix('.').split('.').all(is_label)
 }
 
 #[cfg(test)]

@@ -161,6 +161,7 @@ fn is_shared(_: &Path) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
 
     use super::*;
@@ -230,7 +231,7 @@ mod tests {
         }
 
         fs::remove_file(&file.path).unwrap();
-        assert!(matches!(file.check(), Err(KeyFileError::Read { .. })));
+        assert_matches!(file.check(), Err(KeyFileError::Read { .. }));
 
         fs::write(&file.path, NEW).unwrap();
         file.check().unwrap();

@@ -44,7 +44,7 @@ impl<'a> Fields<'a> {
     pub(crate) fn read(text: &'a [u8]) -> Option<Self> {
         let text = std::str::from_utf8(text).ok()?;
         // An editor may have added a byte order mark.
-        parts(text.strip_prefix('\u{feff}').unwrap_or(text), '{').map(Self)
+        parts(text.trim_prefix('\u{feff}'), '{').map(Self)
     }
 
     /// The text of a field, if there is exactly one of that name.

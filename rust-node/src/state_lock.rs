@@ -165,6 +165,8 @@ pub(crate) fn create_directories(directory: &Path) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn acquire(directory: &Path) -> Result<StateLock, TryLockError> {
@@ -197,6 +199,6 @@ mod tests {
 
         drop(lock);
         let _java = lock_as_java().unwrap();
-        assert!(matches!(acquire(directory.path()), Err(TryLockError::WouldBlock)));
+        assert_matches!(acquire(directory.path()), Err(TryLockError::WouldBlock));
     }
 }

@@ -37,7 +37,7 @@ pub(crate) fn read(path: &str) -> Result<String, String> {
 /// Decodes UTF-8, and drops a leading byte-order mark.
 pub(crate) fn decode(bytes: &[u8]) -> Option<&str> {
     let text = str::from_utf8(bytes).ok()?;
-    Some(text.strip_prefix('\u{feff}').unwrap_or(text))
+    Some(text.trim_prefix('\u{feff}'))
 }
 
 /// Parses a value from the command line as JSON, or else takes it as a string.
@@ -47,7 +47,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<&str> {
 /// error.
 pub(crate) fn json_or_text(typed: &str) -> Result<Value, String> {
     // `"$(cat FILE)"` passes a file's byte-order mark on.
-    let typed = typed.strip_prefix('\u{feff}').unwrap_or(typed);
+    let typed = typed.trim_prefix('\u{feff}');
     let is_kept = |value: &Value| {
         CanonicalJson::from_value(value).is_ok_and(|kept| kept.as_str() == typed.trim())
     };

@@ -1,5 +1,6 @@
 //! Nodes over loopback UDP. Every wait is for an event, with a deadline.
 
+use std::assert_matches;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -145,12 +146,12 @@ async fn a_taken_port_and_an_unusable_address_are_start_errors() {
     let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
     let mut busy = config("a", &[]);
     busy.address = taken.local_addr().unwrap();
-    assert!(matches!(Node::start(busy).await, Err(StartError::Bind { .. })));
+    assert_matches!(Node::start(busy).await, Err(StartError::Bind { .. }));
 
     let anywhere: SocketAddr = "0.0.0.0:0".parse().unwrap();
     let mut nowhere = config("a", &[]);
     nowhere.address = anywhere;
-    assert!(matches!(Node::start(nowhere).await, Err(StartError::Config(_))));
+    assert_matches!(Node::start(nowhere).await, Err(StartError::Config(_)));
 
     let node =
         Node::builder(config("a", &[])).listen(anywhere).allow_unencrypted().start().await.unwrap();

@@ -78,7 +78,7 @@ fn invalid_parts(datagram: &[u8]) -> Vec<InvalidPart> {
     let datagram = sealed::readable(datagram);
     // The decoded message lacks the invalid parts.
     let data = || {
-        let text = frame::text_of(&datagram).map(|(_, text)| text).unwrap_or_default();
+        let text = frame::text_of(&datagram).map_or_default(|(_, text)| text);
         serde_json::from_slice::<Value>(&text).unwrap_or_default()["data"].clone()
     };
 

@@ -52,7 +52,7 @@ impl Extensions {
     /// Reads the fields of a datagram that is not sealed. An unreadable datagram has none.
     pub fn of_datagram(datagram: &[u8]) -> Self {
         let message = frame::text_of(datagram).and_then(|(_, text)| super::json::parse(&text));
-        message.map(|message| Self::of(&message)).unwrap_or_default()
+        message.map_or_default(|message| Self::of(&message))
     }
 
     /// Returns a copy of `meaning` with those fields added that do not have their default value.

@@ -54,7 +54,7 @@ impl Reader<'_> {
     }
 
     fn expect(&mut self, byte: u8) -> Read<()> {
-        if self.take()? == byte { Ok(()) } else { Err("json.syntax") }
+        (self.take()? == byte).ok_or("json.syntax")
     }
 
     fn white_space(&mut self) {

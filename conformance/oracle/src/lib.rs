@@ -135,7 +135,7 @@ pub fn decode(datagram: &[u8]) -> Decoded {
 /// Works like [`decode`] and [`Extensions::of_datagram`] together, in half the time.
 pub fn decode_with_extensions(datagram: &[u8]) -> (Decoded, Extensions) {
     let parsed = frame::text_of(datagram).and_then(|(_, text)| json::parse(&text));
-    let extensions = parsed.as_ref().map(Extensions::of).unwrap_or_default();
+    let extensions = parsed.as_ref().map_or_default(Extensions::of);
     let decoded = parsed.and_then(|value| message::meaning(&value));
     (decoded.unwrap_or_else(|reason| Decoded::Rejected { reason }), extensions)
 }

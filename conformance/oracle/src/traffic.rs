@@ -115,7 +115,7 @@ impl TrafficChecker {
 
     /// Returns what the node has done of its own accord so far.
     pub fn own_activity(&self) -> OwnActivity {
-        self.application.as_ref().map(Application::activity).unwrap_or_default()
+        self.application.as_ref().map_or_default(Application::activity)
     }
 
     /// A part of the conversation of a running node, in which datagrams can be missing.

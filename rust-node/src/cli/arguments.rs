@@ -25,7 +25,7 @@ pub(super) fn positive_seconds(text: &str) -> Result<Duration, String> {
 
 /// Turns a port of 127.0.0.1, `HOST:PORT`, or the URL that `run` prints into `HOST:PORT`.
 pub(super) fn host_and_port(text: &str) -> Result<String, String> {
-    let address = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
+    let address = text.trim_prefix("http://").trim_end_matches('/');
     let (host, port) = address.rsplit_once(':').unwrap_or(("127.0.0.1", address));
     match port.parse::<u16>() {
         Ok(port) => Ok(format!("{host}:{port}")),

@@ -182,7 +182,7 @@ async fn execute(
             format!("{:#}", client.get(&format!("/keys?prefix={}", encoded(&prefix))).await?)
         }
         Action::Set { key, value, register, ttl } => {
-            let ttl = ttl.map(|ttl| format!("&ttl={ttl}")).unwrap_or_default();
+            let ttl = ttl.map_or_default(|ttl| format!("&ttl={ttl}"));
             let value = json_or_text(&value).map_err(CliError::usage)?;
             client.write(&key, &format!("?register={register}{ttl}"), Some(&value)).await?;
             return Ok(Ok(()));

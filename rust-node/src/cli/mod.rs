@@ -157,7 +157,7 @@ fn settings(arguments: &ArgMatches) -> Result<Settings, CliError> {
 /// Describes a usage error without a stray argument, and without the value of a flag that often
 /// carries a password.
 fn describe(mut error: clap::Error) -> String {
-    let argument = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
+    let argument = error.get(ContextKind::InvalidArg).map_or_default(ToString::to_string);
     let is_check = ["--check <", "--check-header <"].iter().any(|flag| argument.starts_with(flag));
     let hidden = ContextValue::String(secrets::HIDDEN.to_owned());
 
@@ -180,7 +180,7 @@ fn is_flag(argument: &str) -> bool {
 fn one_line(message: &str) -> String {
     let lines = message.lines().map(str::trim);
     let tip = lines.clone().find_map(|line| line.strip_prefix("tip: "));
-    let tip = tip.map(|tip| format!("; {tip}")).unwrap_or_default();
+    let tip = tip.map_or_default(|tip| format!("; {tip}"));
 
     let first: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
     let line = first.join(" ");

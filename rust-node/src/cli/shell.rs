@@ -85,7 +85,7 @@ fn command(script: &str) -> Command {
 }
 
 fn outcome(status: ExitStatus) -> io::Result<()> {
-    if status.success() { Ok(()) } else { Err(io::Error::other(status.to_string())) }
+    status.success().ok_or_else(|| io::Error::other(status.to_string()))
 }
 
 /// Kills a process group on drop, unless its leader has exited.

@@ -26,7 +26,7 @@ impl Client {
     ) -> Result<(), ClientError> {
         let method = if value.is_some() { Method::PUT } else { Method::DELETE };
         let path = path(key) + query;
-        let body = value.map(Value::to_string).unwrap_or_default();
+        let body = value.map_or_default(Value::to_string);
         if !self.can_fail_over() {
             return self.request(method, &path, &body).await.map(drop);
         }

@@ -41,7 +41,7 @@ impl Lines {
             };
             self.waiting.extend_from_slice(&data[..=end]);
             let lines = std::mem::replace(&mut self.waiting, data[end + 1..].to_vec());
-            return Ok(Some(String::from_utf8_lossy(&lines).into_owned()));
+            return Ok(Some(String::from_utf8_lossy_owned(lines)));
         }
     }
 }

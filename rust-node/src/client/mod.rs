@@ -299,7 +299,7 @@ impl Client {
         body: &str,
     ) -> std::io::Result<Response<Body>> {
         // Some proxies compare the whole header with a name, so the default port is left out.
-        let agent = self.agent().strip_suffix(":80").unwrap_or(self.agent());
+        let agent = self.agent().trim_suffix(":80");
         let host = self.host_header.as_deref().unwrap_or(agent);
         let mut request = Request::builder().method(method).uri(path).header(header::HOST, host);
         request = request.header(header::USER_AGENT, "mumbai-gossip");

@@ -133,7 +133,7 @@ fn is_own_name(host: &str) -> bool {
         Some((name, port)) if !port.ends_with(']') => (name, port),
         _ => (host, ""),
     };
-    let address = name.strip_prefix('[').and_then(|name| name.strip_suffix(']')).unwrap_or(name);
+    let address = name.strip_circumfix('[', ']').unwrap_or(name);
 
     port.bytes().all(|byte| byte.is_ascii_digit())
         && (name.eq_ignore_ascii_case("localhost") || address.parse::<IpAddr>().is_ok())

@@ -402,7 +402,7 @@ mod tests {
     #[test]
     fn a_leave_message_does_not_overtake_the_writes_of_an_old_or_a_new_member() {
         // One search cannot examine this many datagrams.
-        let writes: Vec<_> = (0..500).map(|n| format!(r#"{{"write":{n}}}"#).into_bytes()).collect();
+        let writes = Vec::from_fn(500, |n| format!(r#"{{"write":{n}}}"#).into_bytes());
         for writer in [BUSY, NEWCOMER] {
             let mut node = SlowNode::new();
             let mut inbox = Inbox::default();

@@ -126,7 +126,7 @@ impl<'a> Note<'a> {
     pub(super) fn key(&self) -> String {
         match self {
             Self::Failed { key, failure: Failure { cause, address }, ahead } => {
-                let ahead = ahead.map(|timestamp| format!("@{timestamp}")).unwrap_or_default();
+                let ahead = ahead.map_or_default(|timestamp| format!("@{timestamp}"));
                 format!("{NOTE_PREFIX}failed/{}{ahead}/{address}/{key}", cause.name())
             }
             Self::Lost(host) => format!("{NOTE_PREFIX}lost/{host}"),

@@ -91,7 +91,7 @@ fn is_placeholder(token: &str, following: &[&str]) -> bool {
     let text = assigned_value(token).unwrap_or(token).trim_matches(QUOTES);
     let is_closed =
         |end| [text].iter().chain(following).any(|word| word.trim_matches(QUOTES).ends_with(end));
-    let inside = |(start, end)| text.strip_prefix(start)?.strip_suffix(end);
+    let inside = |(start, end)| text.strip_circumfix(start, end);
 
     text.is_empty()
         || AROUND_TEXT.into_iter().any(|(start, end)| text.starts_with(start) && is_closed(end))

@@ -112,7 +112,7 @@ impl Token {
 /// The secret that a client with this file would send.
 pub(crate) fn first_in(path: &str) -> Result<String, String> {
     let token = Token::read(Some(path), VARIABLE, TokenFormat::Any, report)?;
-    Ok(token.as_ref().map(Token::current).unwrap_or_default())
+    Ok(token.as_ref().map_or_default(Token::current))
 }
 
 /// Reads a token file. A passphrase can be a token, so an error does not repeat a long bare word.

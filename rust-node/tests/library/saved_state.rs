@@ -1,5 +1,6 @@
 //! What a node guarantees about its state directory.
 
+use std::assert_matches;
 use std::fs;
 use std::net::UdpSocket;
 use std::path::Path;
@@ -22,7 +23,7 @@ fn obstruct_saves(directory: &Path) {
 #[tokio::test]
 async fn an_empty_path_is_refused() {
     let error = builder(Path::new("")).start().await.unwrap_err();
-    assert!(matches!(error, StartError::Config(ConfigError::EmptyStateDir)), "{error}");
+    assert_matches!(error, StartError::Config(ConfigError::EmptyStateDir), "{error}");
 }
 
 #[cfg(unix)]
@@ -67,7 +68,7 @@ async fn a_node_that_is_its_own_seed_does_not_start_with_a_damaged_state() {
     for host in ["127.0.0.1", "localhost"] {
         let node = builder(directory.path()).listen(address);
         let error = node.seed(format!("{host}:{}", address.port())).start().await.unwrap_err();
-        assert!(matches!(error, StartError::State(StateError::Damaged { .. })), "{error}");
+        assert_matches!(error, StartError::State(StateError::Damaged { .. }), "{error}");
         assert_eq!(fs::read_to_string(&file).unwrap(), "{");
     }
 }
@@ -100,7 +101,7 @@ async fn a_state_stays_damaged_across_restarts_until_the_node_has_synced() {
         let node = builder(directory.path()).seed(silent.local_addr().unwrap().to_string());
         node.start().await.unwrap().stop().await.unwrap();
         let error = builder(directory.path()).start().await.unwrap_err();
-        assert!(matches!(error, StartError::State(StateError::Damaged { .. })), "{error}");
+        assert_matches!(error, StartError::State(StateError::Damaged { .. }), "{error}");
     }
     assert_eq!(fs::read_to_string(directory.path().join("state.json.invalid")).unwrap(), "{");
     assert!(!directory.path().join("state.json.invalid.2").exists());
@@ -121,7 +122,7 @@ async fn a_stop_that_neither_saves_nor_delivers_fails_once_after_releasing_every
     node.try_set("k", json!(1)).await.unwrap();
 
     let error = soon(node.stop()).await.unwrap_err();
-    assert!(matches!(error, StopError::NotSaved { .. }), "{error}");
+    assert_matches!(error, StopError::NotSaved { .. }, "{error}");
     assert!(error.to_string().contains("state.json"), "{error}");
 
     builder(directory.path()).listen(node.local_addr()).start().await.unwrap().kill().await;

@@ -1,5 +1,6 @@
 //! A node in a process that cannot start more threads.
 
+use std::assert_matches;
 use std::net::UdpSocket;
 use std::{fs, thread};
 
@@ -67,7 +68,7 @@ fn a_start_without_a_thread_for_the_state_fails_and_leaves_nothing_open() {
         let shortage = Shortage::begin();
         let error = soon(builder.clone().start()).await.unwrap_err();
         drop(shortage);
-        assert!(matches!(error, StartError::State(_)), "{error}");
+        assert_matches!(error, StartError::State(_), "{error}");
         assert!(error.to_string().contains("limits on threads"), "{error}");
 
         builder.start().await.unwrap();

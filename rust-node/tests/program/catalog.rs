@@ -222,7 +222,7 @@ async fn a_client_that_leaks_event_streams_does_not_lock_out_follow() {
         stream.peek(&mut [0]).unwrap();
         stream
     };
-    let _leaked: Vec<_> = (0..140).map(leak).collect();
+    let _leaked = Vec::from_fn(140, leak);
 
     let _follow = list.follow(&agent, &[]);
     list.becomes("[a:1]").await;

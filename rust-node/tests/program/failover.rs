@@ -290,7 +290,7 @@ fn renewals_at_an_unready_fallback_do_not_wait_for_a_frozen_agent() {
     let requests = std::iter::from_fn(|| requests.recv_timeout(DEADLINE).ok());
     let renewals = requests.filter(|line| line.starts_with("PUT")).take(6);
     let times = Vec::from_iter(renewals.map(|_| Instant::now()));
-    let pauses = Vec::from_iter(times.windows(2).map(|pair| pair[1] - pair[0]));
+    let pauses = Vec::from_iter(times.array_windows().map(|&[earlier, later]| later - earlier));
 
     // A busy machine can delay a renewal, but waiting for the frozen agent would delay most of them.
     let prompt = pauses.iter().filter(|pause| **pause < Duration::from_secs(6)).count();

@@ -103,12 +103,14 @@ fn garbage(op: &str, got: &Value, expected: &str) -> AdapterError {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
     fn an_answer_has_the_id_of_its_request_and_a_result_or_an_error() {
         for answer in [json!({"id": 2, "ok": {}}), json!({"id": 1})] {
-            assert!(matches!(unwrap("hello", 1, answer), Err(AdapterError::Garbage { .. })));
+            assert_matches!(unwrap("hello", 1, answer), Err(AdapterError::Garbage { .. }));
         }
 
         let answer = json!({"id": 1, "error": {"code": "unknown-op", "message": "no"}});

@@ -91,7 +91,7 @@ impl<'a> Senders<'a> {
             Step::new(StepKind::Input { from: Some(input.from), message_type }, text)
         };
         let peer = self.participants.peer_at(input.from);
-        let to = input.to.as_ref().map(|node| format!(" to {node}")).unwrap_or_default();
+        let to = input.to.as_ref().map_or_default(|node| format!(" to {node}"));
         let Some((frame, mut message)) = plain_message(&input.bytes) else {
             let sender =
                 peer.map_or(input.from.to_string(), |(name, _)| self.name(input.from, name));

@@ -14,6 +14,7 @@ pub mod seal;
 pub mod wording;
 
 use std::cell::{Cell, RefCell};
+use std::mem::DropGuard;
 
 pub use self::inputs::Input;
 pub use self::participants::{Node, Peer};
@@ -29,27 +30,17 @@ thread_local! {
     static IS_UNLISTED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Gives a thread its earlier state back, even if a case panics.
-struct Restore<F: FnMut()>(F);
-
-impl<F: FnMut()> Drop for Restore<F> {
-    fn drop(&mut self) {
-        (self.0)();
-    }
-}
-
 /// Runs `case` with `journal` as the journal of this thread.
 pub fn keep<T>(journal: &Journal, case: impl FnOnce() -> T) -> T {
-    let mut outer = KEPT.replace(Some(journal.clone()));
-    let _restore = Restore(|| KEPT.set(outer.take()));
+    // The guard gives the thread its earlier journal back even if the case panics.
+    let _restore = DropGuard::new(KEPT.replace(Some(journal.clone())), |outer| KEPT.set(outer));
     case()
 }
 
 /// Runs `work` without adding its steps to any journal. Use this for routine that another step
 /// describes, such as the automatic replies of peers.
 pub fn unlisted<T>(work: impl FnOnce() -> T) -> T {
-    let outer = IS_UNLISTED.replace(true);
-    let _restore = Restore(|| IS_UNLISTED.set(outer));
+    let _restore = DropGuard::new(IS_UNLISTED.replace(true), |outer| IS_UNLISTED.set(outer));
     work()
 }
 
@@ -60,8 +51,7 @@ pub(crate) fn is_unlisted() -> bool {
 
 /// Runs `work` so that it adds its steps, even within [`unlisted`].
 pub(crate) fn listed(work: impl FnOnce()) {
-    let outer = IS_UNLISTED.replace(false);
-    let _restore = Restore(|| IS_UNLISTED.set(outer));
+    let _restore = DropGuard::new(IS_UNLISTED.replace(false), |outer| IS_UNLISTED.set(outer));
     work();
 }
 

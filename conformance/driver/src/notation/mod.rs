@@ -29,7 +29,7 @@ pub fn step_lines(steps: &[Step]) -> Vec<String> {
         let new_time = if step.at == shown_time { None } else { step.at };
         shown_time = step.at.or(shown_time);
 
-        let time = new_time.map(|at| at.to_string()).unwrap_or_default();
+        let time = new_time.map_or_default(|at| at.to_string());
         let mark = match step.kind {
             StepKind::Check(Mark::Held) => "ok",
             StepKind::Check(Mark::Failed) => "FAIL",

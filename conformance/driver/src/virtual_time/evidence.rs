@@ -72,7 +72,7 @@ impl TimelineRunner<'_> {
     /// Completes the violation with which a step of a vector has ended.
     pub(super) fn explain(&mut self, step: &TimelineStep, error: CaseError) -> CaseError {
         let CaseError::Violated(mut violation) = error else { return error };
-        let claims = step.expect.as_ref().map(Claim::all).unwrap_or_default();
+        let claims = step.expect.as_ref().map_or_default(Claim::all);
         let index = self.playback.steps.len().checked_sub(1);
         let miss = self.playback.miss_of(&violation).filter(|miss| Some(miss.step) == index);
 

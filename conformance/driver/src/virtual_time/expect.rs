@@ -247,7 +247,7 @@ impl TimelineRunner<'_> {
 /// Says that an entry is a tombstone, which one of its other fields does not show.
 fn tombstone_hint(entry: Option<&Value>) -> String {
     let tombstone = entry.filter(|entry| entry["deleted"] == true);
-    tombstone.map(|it| format!(", in a tombstone dated {}", it["timestamp"])).unwrap_or_default()
+    tombstone.map_or_default(|it| format!(", in a tombstone dated {}", it["timestamp"]))
 }
 
 fn describe_event(wanted: &Value) -> String {

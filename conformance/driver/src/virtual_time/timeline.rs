@@ -568,6 +568,8 @@ impl<'a> TimelineRunner<'a> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::adapter::in_process::RustInProcess;
     use crate::spec::fixtures::Kind;
@@ -683,8 +685,8 @@ mod tests {
         };
 
         let joined = await_member(&one_peer());
-        assert!(matches!(joined, Err(CaseError::Adapter(AdapterError::WrongEvents { .. }))));
-        assert!(matches!(await_member(&[]), Err(CaseError::Violated(_))));
+        assert_matches!(joined, Err(CaseError::Adapter(AdapterError::WrongEvents { .. })));
+        assert_matches!(await_member(&[]), Err(CaseError::Violated(_)));
     }
 
     #[test]

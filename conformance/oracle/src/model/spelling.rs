@@ -19,12 +19,11 @@ pub(super) fn longest_spelling(canonical: &str) -> usize {
 /// Whether a JSON text has more white space than [`longest_spelling`] assumes. Trailing white space
 /// does not count.
 pub(super) fn is_indented(text: &[u8]) -> bool {
-    let is_extra = |pair: &[u8]| match pair {
+    let is_extra = |pair: &[u8; 2]| match pair {
         [b' ', next] => b" ,:]}".contains(next),
         [first, _] => first.is_ascii_whitespace(),
-        _ => false,
     };
-    text.trim_ascii_end().windows(2).any(is_extra)
+    text.trim_ascii_end().array_windows().any(is_extra)
 }
 
 #[cfg(test)]

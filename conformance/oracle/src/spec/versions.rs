@@ -36,7 +36,7 @@ pub fn of_profile(profile: &str) -> Option<&'static str> {
 }
 
 fn read_row(line: &'static str) -> Option<Version> {
-    let (number, profiles) = line.strip_prefix('|')?.strip_suffix('|')?.split_once('|')?;
+    let (number, profiles) = line.strip_circumfix('|', '|')?.split_once('|')?;
     let profiles = profiles.split(',').map(|name| name.trim().trim_matches('`')).collect();
     Some(Version { number: number.trim(), profiles })
 }

@@ -15,7 +15,7 @@ fn matches_id(pattern: &str, id: &str) -> bool {
     };
 
     let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
-    let inner = id.strip_prefix(first).and_then(|rest| rest.strip_suffix(last));
+    let inner = id.strip_circumfix(first, last);
     let Some(mut unmatched) = inner else { return false };
 
     // The leftmost occurrence of each part leaves the most room, so no backtracking is needed.

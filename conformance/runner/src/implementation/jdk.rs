@@ -143,7 +143,7 @@ pub(super) fn fast_start_options() -> Vec<&'static str> {
 
 /// Returns 25 for `25.0.3`, and 8 for `1.8.0_402`.
 fn feature_release(version: &str) -> Option<u32> {
-    let version = version.strip_prefix("1.").unwrap_or(version);
+    let version = version.trim_prefix("1.");
     version.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
 }
 

@@ -21,7 +21,7 @@ impl StepFailure {
 
     /// Fails if there are any differences.
     pub fn unless_empty(differences: Vec<String>) -> Result<(), Self> {
-        if differences.is_empty() { Ok(()) } else { Err(Self::with_differences(differences)) }
+        differences.is_empty().ok_or_else(|| Self::with_differences(differences))
     }
 
     pub fn titled(self, summary: impl Into<String>) -> Self {

@@ -28,7 +28,7 @@ pub(super) fn content(
         return Content::Message(message);
     }
 
-    let text = frame::text_of(payload).map(|(_, text)| text).unwrap_or_default();
+    let text = frame::text_of(payload).map_or_default(|(_, text)| text);
     // Other protocols have a `protocolVersion` too, so that name alone does not identify a node.
     if has_name(&text, "protocolVersion") && (is_node(&datagram.to) || has_envelope(&text)) {
         Content::Invalid

@@ -144,7 +144,7 @@ fn after_header(data: &[u8], header: Header) -> Option<LaxSlicedPacket<'_>> {
 fn ppp(data: &[u8]) -> Option<LaxSlicedPacket<'_>> {
     // The address and control bytes are optional, and the protocol number can be one byte long.
     // 0x21 stands for IPv4, and 0x57 for IPv6.
-    match data.strip_prefix(&[0xFF, 0x03]).unwrap_or(data) {
+    match data.trim_prefix(&[0xFF, 0x03]) {
         [0x00, 0x21 | 0x57, content @ ..] | [0x21 | 0x57, content @ ..] => ip(content),
         control => after_header(control, Header { length: 2, type_offset: 0 }),
     }

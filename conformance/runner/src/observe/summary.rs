@@ -38,8 +38,8 @@ struct Rounds {
 impl Rounds {
     /// Returns the milliseconds between consecutive rounds, the shortest first.
     fn sorted_gaps(&self) -> Vec<u64> {
-        let pairs = self.timestamps.windows(2);
-        let mut gaps = Vec::from_iter(pairs.map(|pair| pair[1].saturating_sub(pair[0])));
+        let pairs = self.timestamps.array_windows();
+        let mut gaps = Vec::from_iter(pairs.map(|[one, next]| next.saturating_sub(*one)));
         gaps.sort_unstable();
         gaps
     }

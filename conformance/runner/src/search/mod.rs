@@ -136,7 +136,7 @@ impl Search {
         };
 
         std::thread::scope(|scope| {
-            let jobs: Vec<_> = (0..self.jobs.max(1)).map(|_| scope.spawn(work)).collect();
+            let jobs = Vec::from_fn(self.jobs.max(1), |_| scope.spawn(work));
             jobs.into_iter().try_for_each(|job| {
                 job.join().unwrap_or_else(|_| Err("a schedule made the suite panic".to_owned()))
             })

@@ -182,7 +182,7 @@ impl DatagramLog {
 
     /// Returns what a node has done of its own accord so far.
     pub(super) fn own_activity(&self, node: SocketAddr) -> oracle::OwnActivity {
-        self.checkers.of(node).map(|checker| lock(&checker).own_activity()).unwrap_or_default()
+        self.checkers.of(node).map_or_default(|checker| lock(&checker).own_activity())
     }
 
     /// From now on, the node can seal with any of the suite's own keys.

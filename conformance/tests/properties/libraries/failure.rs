@@ -37,7 +37,7 @@ impl Rule {
 
     /// Returns a violation of this rule, unless `is_kept`.
     pub fn require(self, is_kept: bool, evidence: impl FnOnce() -> String) -> Result<(), Failure> {
-        if is_kept { Ok(()) } else { Err(self.violated(evidence())) }
+        is_kept.ok_or_else(|| self.violated(evidence()))
     }
 
     pub fn violated(self, evidence: String) -> Failure {

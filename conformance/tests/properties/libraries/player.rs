@@ -498,7 +498,7 @@ impl Player<'_> {
     /// all keys on any other node.
     fn values(&self, node: Language, key: &str) -> Result<Map<String, Value>, Failure> {
         if !self.is_running(node) {
-            return Ok(self.read(node)?.map(|reading| reading.values()).unwrap_or_default());
+            return Ok(self.read(node)?.map_or_default(|reading| reading.values()));
         }
 
         let entry: Option<Entry> =

@@ -24,7 +24,7 @@ pub(super) fn extract(text: &[u8]) -> Option<(Heartbeats, Vec<u8>)> {
     }
 
     found.sort_unstable_by_key(|heartbeat| heartbeat.address);
-    let is_unique = found.windows(2).all(|pair| pair[0].address != pair[1].address);
+    let is_unique = found.array_windows().all(|[one, next]| one.address != next.address);
     let heartbeats: Heartbeats = found.iter().map(Packed::unpack).collect();
 
     let is_valid = heartbeats.iter().all(|(address, age)| is_usable(*address) && *age > 0);

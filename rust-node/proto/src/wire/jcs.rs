@@ -1,5 +1,7 @@
 //! The canonical form of RFC 8785 (JCS).
 
+use core::fmt::NumBuffer;
+
 use super::constants::MAX_ENTRY;
 use super::json::{Json, in_number};
 use crate::prelude::*;
@@ -47,7 +49,7 @@ pub fn write_string(out: &mut String, text: &str) {
 
 /// Appends an integer in decimal digits.
 pub fn write_integer(out: &mut String, value: u64) {
-    out.push_str(itoa::Buffer::new().format(value));
+    out.push_str(value.format_into(&mut NumBuffer::new()));
 }
 
 /// Appends a finite double as ECMAScript prints it.
@@ -121,7 +123,7 @@ pub fn write_json(out: &mut String, value: &Json<'_>) {
         Json::Natural(n) if *n <= EXACT => write_integer(out, *n),
         Json::Natural(n) => write_double(out, *n as f64),
         Json::Negative(n) if n.unsigned_abs() <= EXACT => {
-            out.push_str(itoa::Buffer::new().format(*n));
+            out.push_str(n.format_into(&mut NumBuffer::new()));
         }
         Json::Negative(n) => write_double(out, *n as f64),
         Json::Double(x) => write_double(out, *x),

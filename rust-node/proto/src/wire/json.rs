@@ -282,7 +282,7 @@ impl<'de> Visitor<'de> for ValueSeed {
         // A canonical sender's names ascend strictly, which already proves them unique.
         if !ascending {
             members.sort_unstable_by(|(a, _), (b, _)| utf16_order(a, b));
-            if members.windows(2).any(|pair| pair[0].0 == pair[1].0) {
+            if members.array_windows().any(|[(name, _), (next, _)]| name == next) {
                 return Err(de::Error::custom(Reason::JsonDuplicate));
             }
         }

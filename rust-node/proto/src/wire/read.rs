@@ -113,7 +113,7 @@ fn data(kind: Type, body: &Members<'_>, skipped: &mut Vec<Skipped>) -> Result<Da
             let items = object(body, "localData", Reason::BodyLocalData)?;
             data.prefix = Some(prefix(body)?);
             data.more = Some(more(body)?);
-            data.local_data = Some(items.map(|items| entries(items, skipped)).unwrap_or_default());
+            data.local_data = Some(items.map_or_default(|items| entries(items, skipped)));
         }
         Type::Membership => {}
     }

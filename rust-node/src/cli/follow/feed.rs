@@ -4,7 +4,6 @@
 //! may lack services that are still running, so the view drops missing keys only when it *settles*,
 //! once services have had `RENEWAL` to register again.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -68,7 +67,7 @@ enum Progress {
 }
 
 impl Feed<'_> {
-    pub(super) async fn run(mut self) -> Infallible {
+    pub(super) async fn run(mut self) -> ! {
         let mut problem = Problem::default();
         loop {
             match self.connect().await {
@@ -204,7 +203,7 @@ impl Feed<'_> {
     }
 
     fn apply_state(&self, stream: &mut Stream, mut data: Value) -> Progress {
-        let entries = data.get_mut("entries").map(Value::take).unwrap_or_default();
+        let entries = data.get_mut("entries").map_or_default(Value::take);
         let Ok(entries) = serde_json::from_value(entries) else { return Progress::Applied };
 
         if data["complete"] == false {

@@ -1,6 +1,5 @@
 //! Health checks.
 
-use std::convert::Infallible;
 use std::io;
 use std::time::Duration;
 
@@ -117,7 +116,7 @@ impl Checks {
         &self,
         address: Option<&Address>,
         published: &watch::Sender<Condition>,
-    ) -> Infallible {
+    ) -> ! {
         if self.check.is_empty() && self.check_tcp.is_empty() && self.check_command.is_empty() {
             if let Some(address) = address.filter(|_| !self.no_check) {
                 self.await_listener(address, published).await;
@@ -225,7 +224,7 @@ impl Checks {
             Err(_) => shell::timed_out(self.check_timeout),
         };
 
-        let output = capture.map(|capture| capture.text()).unwrap_or_default();
+        let output = capture.map_or_default(|capture| capture.text());
         Err(Failure { name, public_name, error, output })
     }
 }

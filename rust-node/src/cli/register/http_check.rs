@@ -44,7 +44,7 @@ impl Url {
         let address = Address::parse(host).or_else(|| Address::parse(&format!("{host}:80")))?;
         let credentials = user.map(basic_authorization);
 
-        let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+        let query = uri.query().map_or_default(|query| format!("?{query}"));
         Some(Self { address, path: format!("{}{query}", uri.path()), credentials })
     }
 

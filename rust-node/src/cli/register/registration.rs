@@ -4,7 +4,6 @@
 //! it if this process dies. A read before the write shows who holds the key, and the `Claim`
 //! decides from that whether this instance may still write it.
 
-use std::convert::Infallible;
 use std::mem;
 use std::time::Duration;
 
@@ -97,7 +96,7 @@ impl Registration {
     pub(super) async fn maintain(
         &mut self,
         mut health: watch::Receiver<Condition>,
-    ) -> Result<Infallible, CliError> {
+    ) -> Result<!, CliError> {
         // An agent that is passed over from the start has no callers that need the key.
         self.client.prefer_connected().await;
 

@@ -1,6 +1,7 @@
 //! Tests of the catalog. Peers are written as in `partition::tests::peers`: in `a7 b0`, the host
 //! `a` has been silent for seven seconds, and `b` was just heard from.
 
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
@@ -187,7 +188,7 @@ fn an_explained_instance_causes_no_work_while_other_instances_and_hosts_change()
     agent.catalog.set_peers(&peers("a31 b0 c0 e0"), None, 1_031);
 
     assert_eq!(agent.catalog.take_questions(), ["api/b".to_owned()].into());
-    assert!(matches!(&agent.catalog.outdated, Outdated::Keys(keys) if keys.is_empty()));
+    assert_matches!(&agent.catalog.outdated, Outdated::Keys(keys) if keys.is_empty());
 }
 
 #[test]

@@ -262,6 +262,8 @@ mod simulation;
 
 #[cfg(test)]
 pub(super) mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     /// Peers from a text such as `a7 b0`, where the number is the silence in seconds. A `-` in
@@ -329,7 +331,7 @@ pub(super) mod tests {
             "a30 b30 -c7 -d7", // Half of the peers have left since.
             "a7 a0 b7 b0",     // Both are back at new addresses.
         ] {
-            assert!(matches!(after(&[(0, peers)]), Connectivity::Connected), "{peers}");
+            assert_matches!(after(&[(0, peers)]), Connectivity::Connected, "{peers}");
         }
     }
 
@@ -337,10 +339,10 @@ pub(super) mod tests {
     fn retention_is_bounded_and_does_not_start_again() {
         for lost in ["a7 b7", "a7 b7 c0"] {
             assert_eq!(retained(&after(&[(0, lost), (99, "c0")])), "ab");
-            assert!(matches!(
+            assert_matches!(
                 after(&[(0, lost), (100, lost), (101, lost)]),
                 Connectivity::Expired(_)
-            ));
+            );
         }
     }
 

@@ -370,7 +370,7 @@ fn slow_clients_disturb_nobody() {
     head.set_read_timeout(Some(DEADLINE)).unwrap();
     let body = a.send("PUT /keys/a", &["content-length: 9"], "");
 
-    let streams: Vec<_> = (0..128).map(|_| a.events("/events")).collect();
+    let streams = Vec::from_fn(128, |_| a.events("/events"));
     let refused = a.request("GET /events", &[], "");
     assert_eq!(refused.status, 503);
     assert!(refused.body.contains("128 event streams"));
@@ -438,7 +438,7 @@ fn no_client_keeps_others_out() {
     // A busy machine can delay a probe. Waiting for other clients to time out would delay more.
     let is_healthy = || (0..12).filter(|_| is_late()).count() < 3;
 
-    let idle: Vec<_> = (0..300).map(|_| TcpStream::connect(node.http).unwrap()).collect();
+    let idle = Vec::from_fn(300, |_| TcpStream::connect(node.http).unwrap());
     assert!(is_healthy(), "with idle connections");
     drop(idle);
 

@@ -61,7 +61,7 @@ impl Narrator<'_> {
         period: Period,
     ) -> Vec<Row> {
         let findings = self.findings(claims, visit);
-        let rule = step.requirement.as_ref().map(|rule| format!(" ({rule})")).unwrap_or_default();
+        let rule = step.requirement.as_ref().map_or_default(|rule| format!(" ({rule})"));
 
         let mut rows = Vec::new();
         for alike in findings.chunk_by(Finding::shares_line_with) {

@@ -62,8 +62,7 @@ impl Gossip {
     /// Notes a new entry, with the node's duties to repeat it and to broadcast it.
     pub fn note_new_entry(&mut self, me: &Me, entry: &Stored, repeat: Duty, broadcast: Duty) {
         let key = entry.key.to_string();
-        let mut versions =
-            self.recent.remove(&key).map(|recent| recent.versions).unwrap_or_default();
+        let mut versions = self.recent.remove(&key).map_or_default(|recent| recent.versions);
         versions.insert(entry.digest);
         let recent = Recent { entry: entry.clone(), since: me.now(), repeat, versions };
         self.recent.insert(key.clone(), recent);

@@ -49,7 +49,7 @@ pub(super) fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, Str
                 problems.push(format!(
                     "{FILE} differs; if the change is intended, run this command with --update\n\
                  - {}\n+ {}",
-                    old.map(Row::line).unwrap_or_default(),
+                    old.map_or_default(Row::line),
                     row.line()
                 ));
             }

@@ -70,7 +70,7 @@ fn insertions_at_one_anchor_combine_but_overlapping_or_conflicting_variants_do_n
 
 #[test]
 fn the_random_seed_alone_decides_the_groups() {
-    let variants = Vec::from_iter((0..20).map(|number| harmless(&number.to_string())));
+    let variants = Vec::from_fn(20, |number| harmless(&number.to_string()));
     let divide = |seed| {
         Vec::from_iter(groups::divide(&variants, 3, Seed(seed)).iter().map(|group| names(group)))
     };

@@ -107,8 +107,7 @@ pub(crate) fn full_stores() -> Case {
         let all: Vec<usize> = (0..4).collect();
 
         cluster.cut_links(&all, &all);
-        let mut keys =
-            Vec::from_iter((0..all.len() * MAX_ENTRIES).map(|number| format!("key-{number}")));
+        let mut keys = Vec::from_fn(all.len() * MAX_ENTRIES, |number| format!("key-{number}"));
         for (number, key) in keys.iter().enumerate() {
             cluster.set(number % all.len(), key, number)?;
         }

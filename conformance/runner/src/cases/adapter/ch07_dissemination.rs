@@ -36,14 +36,17 @@ pub(crate) fn jitter() -> Case {
         let random_seed = 1;
         let gossips = watch_gossips(adapter, RULE, random_seed)?;
 
-        let mut gaps = Vec::from_iter(gossips.windows(2).map(|pair| pair[1].at - pair[0].at));
+        let mut gaps =
+            Vec::from_iter(gossips.array_windows().map(|[earlier, later]| later.at - earlier.at));
         gaps.sort_unstable();
         gaps.dedup();
 
         let is_random = gaps.len() >= MIN_DIFFERENT_GAPS;
-        let wrong_gap = gossips.windows(2).find(|pair| !GAPS.contains(&(pair[1].at - pair[0].at)));
+        let wrong_gap = gossips
+            .array_windows()
+            .find(|[earlier, later]| !GAPS.contains(&(later.at - earlier.at)));
         expect(RULE, "GOSSIPs 900 to 1,100 ms apart, at random")
-            .showing(&wrong_gap.map(|pair| vec![&pair[1], &pair[0]]))
+            .showing(&wrong_gap.map(|[earlier, later]| vec![later, earlier]))
             .that(is_random && wrong_gap.is_none(), format!("gaps of {gaps:?} ms"))
     })
 }
@@ -72,8 +75,8 @@ pub(crate) fn order() -> Case {
             let after_joining = runner.sent.iter().filter(|sent| sent.at > JOINED_AT);
             let rounds = after_joining.filter(|sent| sent.kind().is_gossip() && sent.is_probe());
             let recipients: Vec<_> = rounds.map(|sent| sent.to).collect();
-            let repeats = recipients.windows(2).any(|pair| pair[0] == pair[1]);
-            let changes = recipients.windows(2).any(|pair| pair[0] != pair[1]);
+            let repeats = recipients.array_windows().any(|[one, next]| one == next);
+            let changes = recipients.array_windows().any(|[one, next]| one != next);
 
             let expected = "a random member in each round";
             let probes = format!("{} GOSSIPs with a `pingId`", recipients.len());

@@ -42,7 +42,7 @@ impl Coverage {
 
     /// The number of checks of an invariant that were exempted, by exemption.
     pub fn exempted(&self, invariant: Invariant) -> BTreeMap<Exemption, u64> {
-        self.0.get(&invariant).map(|counts| counts.exempt.clone()).unwrap_or_default()
+        self.0.get(&invariant).map_or_default(|counts| counts.exempt.clone())
     }
 
     /// The numbers of checked and of exempted checks over all invariants.

@@ -59,7 +59,7 @@ impl Scenario {
             event.check(self).map_err(|error| format!("event {}: {error}", number + 1))?;
         }
         let rotations = self.rotations();
-        if rotations.windows(2).any(|pair| pair[0].until >= Some(pair[1].at)) {
+        if rotations.array_windows().any(|[one, next]| one.until >= Some(next.at)) {
             return Err("two key rotations overlap; start each after the previous one".to_owned());
         }
         Ok(())

@@ -28,7 +28,7 @@ impl Subject {
 
     /// Warns about a node that is known to have survived its command.
     pub(super) fn warn_still_running(&self) {
-        let place = self.listen.map(|listen| format!(" at {listen}")).unwrap_or_default();
+        let place = self.listen.map_or_default(|listen| format!(" at {listen}"));
         tell(&format!(
             "warning: the node{place} is still running after its command has ended, because the \
              node hangs or SIGTERM does not reach it; stop the node or its container yourself, and \

@@ -244,6 +244,8 @@ pub fn placeholders(word: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn values() -> Values {
@@ -307,16 +309,15 @@ mod tests {
     #[test]
     fn a_wrong_command_is_an_error() {
         use TemplateError::{Ambiguous, Empty, OpenQuote, UnknownPlaceholder};
-        assert!(matches!(filled("run 'a"), Err(OpenQuote(_))));
-        assert!(matches!(filled("  "), Err(Empty)));
+        assert_matches!(filled("run 'a"), Err(OpenQuote(_)));
+        assert_matches!(filled("  "), Err(Empty));
         for unknown in ["prot", "key-file", "PORT", "nodeId", "seed1"] {
             let error = filled(&format!("n {{{unknown}}}")).unwrap_err();
-            assert!(
-                matches!(&error, UnknownPlaceholder { name, .. } if name == unknown),
+            assert_matches!(&error, UnknownPlaceholder { name, .. } if name == unknown,
                 "{error}"
             );
             assert!(error.to_string().contains(&["{{", unknown, "}}"].concat()), "{error}");
         }
-        assert!(matches!(filled("n {seed}-{id}"), Err(Ambiguous(_))));
+        assert_matches!(filled("n {seed}-{id}"), Err(Ambiguous(_)));
     }
 }

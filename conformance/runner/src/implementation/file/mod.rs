@@ -205,7 +205,7 @@ impl FileText<'_> {
             });
         }
 
-        for known in fields.known_failures.map(Spanned::into_inner).unwrap_or_default() {
+        for known in fields.known_failures.map_or_default(Spanned::into_inner) {
             implementation.known_failures.push(self.known_failure(known)?);
         }
         Ok(implementation)

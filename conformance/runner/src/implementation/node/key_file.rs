@@ -75,8 +75,7 @@ impl KeyFile {
             Ok(directory) => (Some(directory), OnceLock::new()),
             Err(error) => (None, describe(&error).into()),
         };
-        let path =
-            directory.as_ref().map(|directory| directory.path().join(NAME)).unwrap_or_default();
+        let path = directory.as_ref().map_or_default(|directory| directory.path().join(NAME));
         let keyrings = Mutex::default();
         let file = Self(Arc::new(KeyFileState { directory, path, replacement, problem, keyrings }));
         file.write(text);

@@ -251,6 +251,8 @@ pub fn values(settings: &NodeSettings, timing: Timing) -> Values {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::spec::parameters::scaled;
     use serde_json::json;
@@ -289,8 +291,8 @@ mod tests {
     #[test]
     fn a_command_without_a_port_is_refused_with_the_name() {
         let check = |text: &str| check(&CommandLine::parse(text).unwrap());
-        assert!(matches!(check("n {id}"), Err(TemplateError::Missing("port"))));
-        assert!(matches!(check("n {id} {prot}"), Err(TemplateError::UnknownPlaceholder { .. })));
+        assert_matches!(check("n {id}"), Err(TemplateError::Missing("port")));
+        assert_matches!(check("n {id} {prot}"), Err(TemplateError::UnknownPlaceholder { .. }));
         assert_eq!(check("n {id} {port}"), Ok(()));
     }
 

@@ -127,7 +127,7 @@ mod tests {
             };
 
             std::thread::scope(|scope| {
-                let threads = Vec::from_iter((0..8).map(|_| scope.spawn(start)));
+                let threads = Vec::from_fn(8, |_| scope.spawn(start));
                 let most = threads.into_iter().map(|thread| thread.join().unwrap()).max();
                 assert_eq!(most, Some(at_once - 1));
             });

@@ -88,7 +88,7 @@ impl Randomness {
 
     /// Finds rounds that follow each other at a fixed interval, to within 1%.
     fn intervals(&self, interval: u64, nodes: usize) -> Option<Pattern> {
-        let gaps = self.rounds.windows(2).map(|pair| pair[1].timestamp - pair[0].timestamp);
+        let gaps = self.rounds.array_windows().map(|[one, next]| next.timestamp - one.timestamp);
         let mut gaps: Vec<u64> = gaps.collect();
         gaps.sort_unstable();
         let usual = gaps[gaps.len() / 2];
@@ -123,10 +123,10 @@ impl Randomness {
         let mut successors: HashMap<SocketAddr, SocketAddr> = HashMap::new();
         let mut same = 0;
         let mut all = 0;
-        for pair in targets.windows(2) {
-            if let Some(before) = successors.insert(pair[0], pair[1]) {
+        for &[target, next] in targets.array_windows() {
+            if let Some(before) = successors.insert(target, next) {
                 all += 1;
-                same += u64::from(before == pair[1]);
+                same += u64::from(before == next);
             }
         }
 

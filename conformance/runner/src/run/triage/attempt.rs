@@ -265,6 +265,7 @@ impl AttemptResult {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::sync::Arc;
 
     use super::*;
@@ -293,7 +294,7 @@ mod tests {
     fn an_exceeded_rate_limit_must_repeat_as_often_as_on_a_busy_machine() {
         let failure = Verdict::Fail(Box::new(Violation::of_rate("MGP1-DIS-005", "x", "y")));
         let result = AttemptResult::of(&failure.into(), &Circumstances::default(), None);
-        assert!(matches!(result, AttemptResult::Suspect { is_busy: true, .. }));
+        assert_matches!(result, AttemptResult::Suspect { is_busy: true, .. });
     }
 
     #[test]

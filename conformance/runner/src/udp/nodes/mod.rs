@@ -439,7 +439,7 @@ impl Nodes {
             return Ok(Arc::clone(node));
         }
 
-        let exclusive = slot.as_ref().map(|node| Arc::clone(&node.exclusive)).unwrap_or_default();
+        let exclusive = slot.as_ref().map_or_default(|node| Arc::clone(&node.exclusive));
         let node = slot.insert(self.start_with_lock(settings, exclusive)?);
         lock(&self.ever_shared).push(Arc::clone(node));
         Ok(Arc::clone(node))

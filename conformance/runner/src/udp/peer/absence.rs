@@ -33,7 +33,7 @@ impl UdpPeer {
             }
 
             let vain_wait = *lock(&self.vain_wait);
-            let mut unfit = vain_wait.map(|wait| self.passed_over(wait, kind)).unwrap_or_default();
+            let mut unfit = vain_wait.map_or_default(|wait| self.passed_over(wait, kind));
             let count = kind.counted(unfit.len());
             if let Some(last) = unfit.pop() {
                 violation.actual = format!("none that fits among {count}{}", particulars(&last));

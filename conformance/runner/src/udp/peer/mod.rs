@@ -112,7 +112,7 @@ impl UdpPeer {
             sync: None,
         };
         let peer = Peer { id: id.to_owned(), address, updated: behaviour.updated, node };
-        let name = log.journal_of_peer().map(|journal| journal.note_peer(peer)).unwrap_or_default();
+        let name = log.journal_of_peer().map_or_default(|journal| journal.note_peer(peer));
 
         let shared = Arc::new(PeerState {
             address,

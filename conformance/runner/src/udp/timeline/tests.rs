@@ -1,5 +1,6 @@
 //! Plays every playable timeline on a state machine in virtual time, with random delays.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
@@ -314,7 +315,7 @@ fn later_steps_allow_for_a_late_removal_that_no_peer_can_see() {
 fn a_hidden_removal_does_not_excuse_a_wrong_retention() {
     for remembered in [2_000, 6_000] {
         for result in play_with_retention(2_000, remembered) {
-            assert!(matches!(result, Err(CaseError::Violated(_))), "{remembered}: {result:?}");
+            assert_matches!(result, Err(CaseError::Violated(_)), "{remembered}: {result:?}");
         }
     }
 }
@@ -381,7 +382,7 @@ fn a_node_cannot_void_a_wrong_entry_by_stalling() {
     for stall in [100, 400, 2_000] {
         let fault = Fault::StallAndDropEntries(stall);
         let result = play(&vector, NO_DELAY, fault, PlayOptions::default()).into_result();
-        assert!(matches!(result, Err(CaseError::Violated(_))), "{stall}: {result:?}");
+        assert_matches!(result, Err(CaseError::Violated(_)), "{stall}: {result:?}");
     }
 }
 

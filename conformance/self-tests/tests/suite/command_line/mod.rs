@@ -161,7 +161,7 @@ impl Job {
 #[track_caller]
 fn expect(command: &mut Command, status: i32) -> String {
     let Output { status: found, stdout, stderr } = command.output().unwrap();
-    let text = String::from_utf8_lossy(&[stdout, stderr].concat()).into_owned();
+    let text = String::from_utf8_lossy_owned([stdout, stderr].concat());
     assert_eq!(found.code(), Some(status), "{text}");
     text
 }

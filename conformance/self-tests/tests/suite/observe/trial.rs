@@ -259,8 +259,8 @@ pub fn capture(traffic: &[Recorded], at: Option<SocketAddr>) -> Capture {
 
     Capture {
         packets: datagrams.len() as u64,
-        start: datagrams.first().map(|first| first.at).unwrap_or_default(),
-        end: datagrams.last().map(|last| last.at).unwrap_or_default(),
+        start: datagrams.first().map_or_default(|first| first.at),
+        end: datagrams.last().map_or_default(|last| last.at),
         datagrams,
         ..Capture::default()
     }

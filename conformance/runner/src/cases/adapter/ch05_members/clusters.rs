@@ -52,7 +52,7 @@ pub(crate) fn no_eviction() -> Case {
 
         let wrong_death = cluster.wrong_deaths.first();
         let expected = "no live member DEAD so far";
-        let actual = wrong_death.map(|report| report.event.to_string()).unwrap_or_default();
+        let actual = wrong_death.map_or_default(|report| report.event.to_string());
         cluster.expect_that(wrong_death.is_none(), "MGP1-LIV-011", expected, &actual)
     })
 }
@@ -75,8 +75,7 @@ fn check_detected_as_dead(cluster: &mut Cluster<'_>, dead: usize) -> Result<(), 
     let unaware = survivors.iter().find(|node| node.members.get(&address).is_some_and(is_unaware));
 
     let actual = unaware
-        .map(|node| format!("{} lists it as {}", node.id, node.members[&address]))
-        .unwrap_or_default();
+        .map_or_default(|node| format!("{} lists it as {}", node.id, node.members[&address]));
     cluster.expect_that(unaware.is_none(), "MGP1-LIV-009", "all call the killed node DEAD", &actual)
 }
 

@@ -198,7 +198,7 @@ fn write_and_stop(
     members: &[&str],
     count: usize,
 ) -> Result<Vec<String>, CaseError> {
-    let keys: Vec<String> = (0..count).map(|number| format!("key-{number}")).collect();
+    let keys = Vec::from_fn(count, |number| format!("key-{number}"));
     runner.play(json!({"at": 1_000}))?;
     for key in &keys {
         runner.command("set", json!({"key": key, "value": 1}))?;

@@ -96,7 +96,8 @@ fn check_alternates(adapter: &mut dyn Adapter, from: u64, skew: &Value) -> Resul
         expect("MGP1-SYN-001", "an exchange every 2 s")
             .that(requests.len() >= MIN_EXCHANGES, format!("{} in 32 s", requests.len()))?;
 
-        let repeated = requests.windows(2).find(|pair| pair[0].to == pair[1].to).map(Vec::from);
+        let repeated =
+            requests.array_windows().find(|[one, next]| one.to == next.to).map(Vec::from);
         runner
             .expect("the other member as the partner after an exchange that was not complete")
             .showing(&repeated)

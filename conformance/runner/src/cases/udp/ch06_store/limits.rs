@@ -133,7 +133,7 @@ fn fetch_registration(peer: &UdpPeer) -> Result<Value, CaseError> {
 
 fn check_greatest_paths_are_dropped(peer: &UdpPeer, pacer: &Pacer) -> Result<(), CaseError> {
     // Each key has a smaller path than the keys before it, but a greater path than `service`.
-    let mut keys: Vec<String> = (0..CANDIDATE_KEYS).map(|index| format!("key-{index}")).collect();
+    let mut keys = Vec::from_fn(CANDIDATE_KEYS, |index| format!("key-{index}"));
     keys.retain(|key| path(key) > path("service"));
     keys.sort_by_key(|key| Reverse(path(key)));
     for key in &keys {
@@ -297,7 +297,7 @@ pub(crate) fn own_tombstones() -> Case {
         let member = harness.join_member("member", &node)?;
 
         // A peer can cause no other local deletions (MGP1-STO-015).
-        let keys: Vec<String> = (0..5).map(|number| format!("previous-{number}")).collect();
+        let keys = Vec::from_fn(5, |number| format!("previous-{number}"));
         let previous = registration(json!(1), wall_ms() - HOUR, "iut");
         member.send_entries(keys.iter().map(|key| (key.clone(), previous.clone())).collect());
 

@@ -55,7 +55,7 @@ fn canonical_form(id: &str, fault: &str, only: Option<(usize, &Vector<Digest>)>)
             id.trim_end_matches(OVER_UDP)
         ),
     };
-    let entries = only.map(|(_, vector)| describe_entries(vector)).unwrap_or_default();
+    let entries = only.map_or_default(|(_, vector)| describe_entries(vector));
     let only = only.map(|(index, _)| index);
 
     let case = declare(id, fault).at_level(Level::Entries).describe(format!(
@@ -190,9 +190,8 @@ pub(crate) fn digests_in_requests() -> Case {
         };
 
         let now = wall_ms();
-        let digest = |sent: &Value| {
-            Entry::check(key, sent).map(|entry| entry.digest(key)).unwrap_or_default()
-        };
+        let digest =
+            |sent: &Value| Entry::check(key, sent).map_or_default(|entry| entry.digest(key));
         let mut values = (0..VALUES_TO_TRY).map(|value| entry(json!(value), now, "member"));
         let newer = values.find(|sent| digest(sent).starts_with("00")).unwrap_or_default();
         let older = entry(json!(0), now - 1, "w");

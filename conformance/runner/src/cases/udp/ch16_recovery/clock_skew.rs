@@ -74,7 +74,7 @@ pub(super) fn fast_partners() -> Case {
             .that(are_enough, format!("{} exchanges in {limit} ms", exchanges().len()))?;
 
         let chosen = exchanges();
-        let repeats = chosen.windows(2).filter(|pair| pair[0] == pair[1]).count();
+        let repeats = chosen.array_windows().filter(|[one, next]| one == next).count();
         let expected = "the other member as the partner after each future-dated response";
         let actual =
             format!("the previous partner again in {repeats} of {} exchanges", chosen.len());

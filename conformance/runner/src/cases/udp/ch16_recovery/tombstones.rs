@@ -87,7 +87,7 @@ pub(super) fn equal_timestamps() -> Case {
         let _exclusive = node.exclusive();
         let member = harness.join_member("member", &node)?;
 
-        let keys: Vec<String> = (0..8).map(|number| format!("key-{number}")).collect();
+        let keys = Vec::from_fn(8, |number| format!("key-{number}"));
         let now = wall_ms();
         let mut by_path = keys.clone();
         by_path.sort_by_key(|key| path(key));

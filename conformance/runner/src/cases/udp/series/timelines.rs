@@ -15,7 +15,7 @@ pub(crate) fn cases() -> Vec<Case> {
 /// Looks the timeline up again, because a copy in each case would slow down every run.
 fn plan_of(id: &str) -> Trace {
     static TIMELINES: LazyLock<Vec<Vector<UdpTimeline>>> = LazyLock::new(playable);
-    TIMELINES.iter().find(|vector| vector.id == id).map(plan).unwrap_or_default()
+    TIMELINES.iter().find(|vector| vector.id == id).map_or_default(plan)
 }
 
 fn timeline_case(vector: Vector<UdpTimeline>) -> Case {

@@ -12,8 +12,8 @@ pub(crate) const HEARTBEAT_UNIT: u64 = 100;
 /// Returns the milliseconds between consecutive messages by the node's clock, in ascending order. A
 /// busy machine changes only a few of these gaps, but a wrong interval changes most of them.
 pub(crate) fn sorted_gaps(received: &[ReceivedDatagram]) -> Vec<u64> {
-    let gap = |pair: &[ReceivedDatagram]| pair[1].sent_at().saturating_sub(pair[0].sent_at());
-    let mut gaps: Vec<u64> = received.windows(2).map(gap).collect();
+    let gap = |[one, next]: &[ReceivedDatagram; 2]| next.sent_at().saturating_sub(one.sent_at());
+    let mut gaps: Vec<u64> = received.array_windows().map(gap).collect();
     gaps.sort_unstable();
     gaps
 }

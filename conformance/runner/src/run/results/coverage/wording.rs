@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn the_command_for_the_remaining_timelines_stays_short() {
         let of = |count: usize, id: fn(usize) -> String| {
-            let ids = Vec::from_iter((0..count).map(id));
+            let ids = Vec::from_fn(count, id);
             Vec::from_iter(patterns(&Vec::from_iter(ids.iter().map(String::as_str)))).join(" ")
         };
 

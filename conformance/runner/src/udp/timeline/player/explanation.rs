@@ -78,7 +78,7 @@ impl<'a> Player<'a> {
     }
 
     pub(super) fn claims(&self, step: usize) -> Vec<Claim<'a>> {
-        self.vector.steps[step].expect.as_ref().map(Claim::all).unwrap_or_default()
+        self.vector.steps[step].expect.as_ref().map_or_default(Claim::all)
     }
 
     /// Completes the playback once the attempt is over.

@@ -282,7 +282,7 @@ impl Player<'_> {
         let at = step.at + self.postponed;
 
         self.confirmed = 0;
-        let mut pending = step.expect.as_ref().map(reading::expectations).unwrap_or_default();
+        let mut pending = step.expect.as_ref().map_or_default(reading::expectations);
         if index < self.first_checked_step && within == 0 {
             pending.clear();
         }
