@@ -3,7 +3,6 @@
 #[path = "simulator.rs"]
 mod simulator;
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use mumbai_gossip::protocol::{Config, Event, Machine, Now, Snapshot, State, Transmit};
@@ -90,18 +89,6 @@ impl Network {
     /// The state in which one node holds another.
     pub fn state(&self, at: SocketAddr, of: SocketAddr) -> Option<State> {
         self[at].member_state(of)
-    }
-
-    pub fn all_alive(&self) -> bool {
-        let all = self.addresses();
-        let is_alive = |at, of| at == of || self.state(at, of) == Some(State::Alive);
-        all.iter().all(|at| all.iter().all(|of| is_alive(*at, *of)))
-    }
-
-    /// The number of different stores.
-    pub fn stores(&self) -> usize {
-        let digests = self.addresses().into_iter().map(|node| self[node].digest(""));
-        digests.collect::<BTreeSet<_>>().len()
     }
 
     /// A message as a node at `address` would write it.
