@@ -26,7 +26,7 @@ from .errors import GossipError, NodeStopped, Refused, StartError, StopError
 from .events import EntryChanged, Event, MemberChanged, Missed
 from .parameters import ConfigError, Parameters
 
-__version__ = "0.2.0"
+__version__ = "0.3.0"
 __all__ = [
     "ConfigError",
     "EntryChanged",
