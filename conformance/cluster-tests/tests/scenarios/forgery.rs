@@ -73,7 +73,7 @@ fn ping(address: SocketAddr) -> Value {
 
 /// Each kind of forgery, and then all kinds mixed, with the milliseconds between two messages.
 fn floods(lineup: Lineup) -> impl Iterator<Item = (&'static [Kind], u64)> {
-    let pause = lineup.affordable(5, 50);
+    let pause = lineup.in_rust(5, lineup.affordable(10, 50));
     let floods = FORGERIES.chunks(1).map(move |kind| (kind, pause)).chain([(&FORGERIES[..], 2)]);
     floods.inspect(|(kinds, _)| println!("{:?}", Vec::from_iter(kinds.iter().map(|kind| kind.0))))
 }

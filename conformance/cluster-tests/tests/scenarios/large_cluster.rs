@@ -84,7 +84,7 @@ impl Scripted {
 #[scenario(rust, java, python)]
 fn only_from_64_members_each_tick_probes_one_member_that_is_almost_silent(lineup: Lineup) {
     // On a link without loss, the Rust node begins half an interval later.
-    let early_probes = if lineup.is_only(Language::Rust) { 2..=3 } else { 4..=5 };
+    let early_probes = lineup.in_rust(2..=3, 4..=5);
     for (members, expected) in [(63, 0..=1), (64, early_probes)] {
         let mut cluster = Scripted::new(lineup, members);
         cluster.run(1_999);

@@ -29,7 +29,7 @@ fn an_idle_node_reports_nothing_and_sends_less_than_1000_bytes_per_second(lineup
 
 #[scenario]
 fn only_a_killed_node_is_dead_everywhere_within_7_seconds(lineup: Lineup) {
-    for lineup in lineup.runs(lineup.affordable(5, 1)) {
+    for lineup in lineup.runs(lineup.in_rust(5, 1)) {
         let mut net = lineup.cluster(30);
         net.kill(7);
         net.until(7_000, |net| net.nodes().all(|node| node.state_of(7) == Some(State::Dead)));
@@ -53,7 +53,7 @@ fn a_node_that_leaves_is_silent_and_dead_within_the_verify_timeout_and_then_remo
 
 #[scenario]
 fn a_pause_of_4_seconds_makes_no_member_dead(lineup: Lineup) {
-    let (size, pauses) = lineup.affordable((30, 20), (10, 4));
+    let (size, pauses) = lineup.in_rust((30, 20), (10, 4));
     for loss in [0.0, 0.1] {
         let mut net = lineup.cluster(size);
         net.loss = loss;
@@ -82,7 +82,7 @@ fn a_node_suspects_no_member_after_its_own_pause(lineup: Lineup) {
 
 #[scenario]
 fn halves_of_a_cluster_find_each_other_after_they_have_removed_each_other(lineup: Lineup) {
-    let size = lineup.affordable(10, 6);
+    let size = lineup.in_rust(10, 6);
     for &duration in lineup.affordable(&[100_000, 10 * MINUTE][..], &[100_000]) {
         let mut net = lineup.cluster(size);
         net.cut = |from, to| (from < host(4)) != (to < host(4));

@@ -41,7 +41,7 @@ fn a_node_whose_seeds_are_resolved_later_joins_and_is_not_synchronized_before(li
 
 #[scenario]
 fn nodes_that_start_together_load_the_store_of_an_older_one(lineup: Lineup) {
-    for lineup in lineup.runs(lineup.affordable(10, 1)) {
+    for lineup in lineup.runs(lineup.in_rust(10, 1)) {
         let mut net = lineup.cluster(1);
         net.set(0, "k", 1);
         (1..30).for_each(|node| net.start(node, seeds(0..30)));
@@ -69,7 +69,7 @@ fn a_newcomer_is_ready_once_readers_see_all_registrations(lineup: Lineup) {
 #[scenario]
 fn a_restarted_node_is_not_ready_while_it_lacks_members(lineup: Lineup) {
     // Random IPv6 addresses compress badly, so an answer names only a part of even this cluster.
-    let size = lineup.affordable(90, 60);
+    let size = lineup.in_rust(90, 60);
     let mut net = lineup.network();
     let random_host = |_| SocketAddr::from((net.random.random::<[u8; 16]>(), 9100));
     let hosts: Vec<_> = (0..size).map(random_host).collect();

@@ -4,7 +4,7 @@ use crate::support::*;
 
 #[scenario]
 fn a_write_reaches_all_nodes_within_100_ms(lineup: Lineup) {
-    let size = if lineup.is_only(Language::Rust) { 200 } else { 30 };
+    let size = lineup.in_rust(200, 30);
     let mut net =
         lineup.cluster_with(size, with("suspectTimeout", 6_000).with("failureTimeout", 12_000));
     net.until(20_000, |net| net.all_alive());
@@ -13,7 +13,7 @@ fn a_write_reaches_all_nodes_within_100_ms(lineup: Lineup) {
     for n in 0..10 {
         let key = format!("key-{n}");
         net.set(n * 17 % size, &key, n);
-        total_time += net.until(if size > 30 { 1_000 } else { 100 }, |net| net.all_read(&key, n));
+        total_time += net.until(lineup.in_rust(1_000, 100), |net| net.all_read(&key, n));
         net.run(300);
     }
     assert!(total_time / 10 <= 100, "{} ms on average", total_time / 10);

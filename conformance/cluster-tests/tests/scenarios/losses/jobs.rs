@@ -35,8 +35,7 @@ fn write_and_stop(world: &mut World, jobs: Range<usize>, count: usize, length: u
 
 #[scenario]
 fn jobs_deliver_their_writes_to_the_agents(lineup: Lineup) {
-    let is_rust = lineup.is_only(Language::Rust);
-    let large = if is_rust { (300, 500) } else { lineup.affordable((300, 8), (40, 500)) };
+    let large = lineup.in_rust((300, 500), lineup.affordable((300, 8), (40, 500)));
     for jobs in [2, 12] {
         for loss in [0.0, 0.2] {
             for (count, length) in [(20, 8), large] {
@@ -81,7 +80,7 @@ fn jobs_become_a_cluster_of_their_own_once_they_have_removed_the_agents(lineup: 
 
 #[scenario]
 fn jobs_lose_nothing_silently_beside_slow_agents(lineup: Lineup) {
-    for count in [300, if lineup.is_only(Language::Rust) { 2_000 } else { 600 }] {
+    for count in [300, lineup.in_rust(2_000, 600)] {
         let stops = play(lineup, &format!("2 jobs, {count} writes, slow agents"), |world| {
             let (agents, jobs) = start(world, 2);
             for agent in agents {

@@ -178,7 +178,7 @@ fn a_job_waits_for_slow_peers_while_they_confirm_its_backlog(lineup: Lineup) {
         for node in ready_job(world) {
             world.net.slow_down(node, 3);
         }
-        let count = world.net.pick(lineup.affordable(&[2_000, 3_000, 5_000][..], &[2_000]));
+        let count = world.net.pick(lineup.in_rust(&[2_000, 3_000, 5_000][..], &[2_000]));
         world.burst(JOB, count, 500);
         stop_job(world)
     });

@@ -4,7 +4,7 @@ use super::*;
 
 #[scenario]
 fn a_stop_with_packet_loss_delivers_every_write_and_does_not_warn(lineup: Lineup) {
-    let clusters = [(2, 0.05), (2, 0.2), (3, 0.05), (3, 0.2), (lineup.affordable(10, 4), 0.3)];
+    let clusters = [(2, 0.05), (2, 0.2), (3, 0.05), (3, 0.2), (lineup.in_rust(10, 4), 0.3)];
     for (size, loss) in clusters {
         println!("{size} nodes, loss {loss}");
         let mut net = lineup.cluster(size);

@@ -127,7 +127,7 @@ fn play(lineup: Lineup) -> Option<Outcome> {
 fn late_and_duplicated_messages_never_hide_a_lost_write(lineup: Lineup) {
     let mut quiet_stops = 0;
     let mut losses = 0;
-    for lineup in lineup.runs(lineup.affordable(80, 40)) {
+    for lineup in lineup.runs(lineup.in_rust(80, 40)) {
         let Some(Outcome { warns, loses_a_write }) = play(lineup) else { continue };
         assert!(warns || !loses_a_write, "{lineup:?} loses a write silently");
         quiet_stops += usize::from(!warns);

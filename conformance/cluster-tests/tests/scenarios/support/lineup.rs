@@ -33,8 +33,9 @@ impl Lineup {
         })
     }
 
-    pub fn is_only(self, language: Language) -> bool {
-        self.language == Some(language)
+    /// Chooses a value for a cluster of Rust nodes, which are the fastest, or for any other cluster.
+    pub fn in_rust<T>(self, in_rust: T, otherwise: T) -> T {
+        if self.language == Some(Language::Rust) { in_rust } else { otherwise }
     }
 
     /// Chooses a size or a duration. A Python node takes many times longer than the other nodes.
