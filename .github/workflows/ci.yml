@@ -49,7 +49,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [java, suite, self-tests, slow-tests, reports]
+        step: [java, suite, cluster, self-tests, slow-tests, reports]
         jdk: ["25", "27"]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
