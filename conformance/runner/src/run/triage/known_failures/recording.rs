@@ -114,14 +114,14 @@ fn is_fixed(
     let is_named = |outcome: &&&Outcome| entry.applies_to(outcome) && entry.names(&outcome.case);
     let named = Vec::from_iter(outcomes.iter().filter(is_named));
     let passed = named.iter().filter(|outcome| outcome.status() == OutcomeStatus::Pass);
-    let passed = BTreeSet::from_iter(passed.map(|outcome| &outcome.case));
+    let passed = BTreeSet::from_iter(passed.map(|outcome| outcome.case.as_str()));
 
     let is_unchecked = |case: &Case| {
         entry.names(&case.id)
             && case.timeline().is_none()
             && case.applies_to(&implementation.profiles)
             && implementation.offers(case.needs)
-            && !passed.contains(&case.id)
+            && !passed.contains(case.id.as_str())
     };
     let needs_entry = |outcome: &&Outcome| {
         let mut proofs = outcome.further_proofs.iter();
@@ -129,7 +129,14 @@ fn is_fixed(
             || proofs.any(|proof| proof.requirement == entry.own_requirement())
     };
 
-    !passed.is_empty()
+    // No suite lists the clusters of `interop`, so only an entry for one cell is sure to have run.
+    let has_run = if entry.is_for_interop() {
+        passed.contains(&*entry.pattern())
+    } else {
+        !passed.is_empty()
+    };
+
+    has_run
         && !named.iter().any(|outcome| outcome.is_problem())
         && !suite.iter().any(is_unchecked)
         && !outcomes.iter().any(needs_entry)
@@ -219,7 +226,7 @@ fn relative(file: &Path, directory: &Path) -> std::io::Result<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{IDS, outcome};
+    use super::super::tests::{IDS, entry_for, outcome};
     use super::*;
     use crate::verdict::Verdict;
 
@@ -298,13 +305,7 @@ mod tests {
         let mut implementation = Implementation::named("n");
         implementation.wire_command = Some(CommandLine::parse("n {id} {port}").unwrap());
         let suite = IDS.map(|id| crate::cases::declare(id, "").over_udp(|_| Ok(())));
-        let entry = KnownFailure {
-            case: "MGP1-*".to_owned(),
-            reason: String::new(),
-            requirement: None,
-            crashes: false,
-            place: String::new(),
-        };
+        let entry = entry_for("MGP1-*");
         let is_fixed_by = |verdicts: &[Verdict]| {
             let run = IDS.iter().zip(verdicts).map(|(id, verdict)| outcome(id, verdict.clone()));
             let outcomes = Vec::from_iter(run);
@@ -315,6 +316,16 @@ mod tests {
         assert!(!is_fixed_by(&[Verdict::Pass]));
         assert!(!is_fixed_by(&[Verdict::Pass, Verdict::Skipped(String::new())]));
         assert!(!is_fixed_by(&[Verdict::Pass, Verdict::fail("MGP1-FRM-010", "x", "y")]));
+    }
+
+    #[test]
+    fn a_pass_in_one_cluster_removes_only_the_entry_for_that_cluster() {
+        let cell = "interop/leave/n+rust";
+        let pass = Outcome { cluster: Some(Box::default()), ..outcome(cell, Verdict::Pass) };
+        let node = Implementation::named("n");
+
+        let is_removed = |case| is_fixed(&entry_for(case), &[&pass], &node, &[]);
+        assert_eq!([cell, "interop/leave", "interop/*"].map(is_removed), [true, false, false]);
     }
 
     #[test]

@@ -13,7 +13,7 @@ pub(super) fn outcome(case: &str, verdict: Verdict) -> Outcome {
 }
 
 /// Returns an entry without a requirement.
-fn entry_for(case: &str) -> KnownFailure {
+pub(super) fn entry_for(case: &str) -> KnownFailure {
     KnownFailure {
         case: case.to_owned(),
         reason: "not yet".to_owned(),
