@@ -321,12 +321,15 @@ fn inputs_of(implementation: &Implementation) -> Vec<(&'static str, PathBuf)> {
     inputs
 }
 
-/// Returns the existing files that a command names, as a word or as in `--config=FILE`.
+/// Returns the existing files that a command names, as a word or inside a word, as in
+/// `--config=FILE` or the script of `sh -c`.
 fn files_in(command: &CommandLine) -> impl Iterator<Item = PathBuf> {
     let directory = command.directory().unwrap_or(Path::new("."));
-    let values = command.words().iter().filter_map(|word| Some(word.split_once('=')?.1));
-    let words = command.words().iter().map(String::as_str).chain(values);
-    words.map(|word| directory.join(word)).filter(|file| file.is_file())
+    let words = command.words().iter().map(String::as_str);
+    let values = words.clone().filter_map(|word| Some(word.split_once('=')?.1));
+    let is_separator = |letter: char| letter.is_whitespace() || "=;&|<>()'\"".contains(letter);
+    let parts = words.clone().flat_map(move |word| word.split(is_separator));
+    words.chain(values).chain(parts).map(|name| directory.join(name)).filter(|file| file.is_file())
 }
 
 /// Writes a report, and returns a line that says so.

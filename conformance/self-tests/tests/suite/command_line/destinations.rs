@@ -12,9 +12,11 @@ const RUN: [&str; 3] = ["run", "--case", "MGP1-JSN-004/top-level"];
 #[test]
 fn a_report_is_refused_if_it_would_replace_an_input_or_another_output() {
     let job = Job::new();
-    let file = "name = 'mine'\nadapter = 'sh node --config=settings'\n";
+    let file =
+        "name = 'mine'\nadapter = 'sh node --config=settings'\nbuild = 'sh -c \"./make;\"'\n";
     job.script("mine.toml", file);
     job.script("settings", "");
+    job.script("make", "");
     symlink("mine.toml", job.0.path().join("link")).unwrap();
     symlink("r", job.0.path().join("dangling")).unwrap();
 
@@ -24,6 +26,7 @@ fn a_report_is_refused_if_it_would_replace_an_input_or_another_output() {
         "--junit new/../mine.toml",
         "--json node",
         "--json settings",
+        "--json make",
         "--junit r --json ./r",
         "--junit r --json dangling",
         "--bundle b --json b/mine/MGP1-JSN-004.top-level/bundle.json",
