@@ -20,8 +20,8 @@ use crate::run::{
     self, Coverage, Mode, Named, NamedPattern, NotRun, Outcome, OutcomeStatus, Results,
     StaleFailure, stale_failures,
 };
+use crate::spec::groups::GROUPS;
 use crate::spec::requirements;
-use crate::text::counted;
 use crate::warnings::warn;
 
 /// Selects test cases and implementations.
@@ -124,8 +124,8 @@ impl CaseOptions {
         }
 
         for (option, patterns) in [("--case", &mut self.cases), ("--skip", &mut self.skipped)] {
-            for pattern in patterns {
-                *pattern = pattern_that_matches(option, pattern, &suite)?;
+            for pattern in std::mem::take(patterns) {
+                patterns.extend(patterns_that_match(option, pattern, &suite)?);
             }
         }
         Ok(suite)
@@ -157,23 +157,30 @@ impl CaseOptions {
     }
 }
 
-/// Returns the pattern if it matches a test case, and otherwise a pattern for the ids that contain
-/// it.
-fn pattern_that_matches(option: &str, pattern: &str, suite: &[Case]) -> Result<String, String> {
-    let count = |pattern: &str| suite.iter().filter(|case| matches(pattern, &case.id)).count();
-    if count(pattern) > 0 {
-        return Ok(pattern.to_owned());
+/// Returns the pattern if it matches a test case. Otherwise returns patterns for the ids that
+/// contain it, and for the requirement group of that name.
+fn patterns_that_match(
+    option: &str,
+    pattern: String,
+    suite: &[Case],
+) -> Result<Vec<String>, String> {
+    let has_match = |pattern: &String| suite.iter().any(|case| matches(pattern, &case.id));
+    if has_match(&pattern) {
+        return Ok(vec![pattern]);
     }
 
-    let substring = format!("*{pattern}*");
-    let found = count(&substring);
+    let mut wider = vec![format!("*{pattern}*")];
+    let group = GROUPS.iter().find(|(_, name)| *name == pattern);
+    wider.extend(group.map(|(code, _)| format!("MGP1-{code}-*")));
+    wider.retain(has_match);
     // An empty pattern usually comes from an unset variable, and must not stand for all cases.
-    if found == 0 || pattern.is_empty() {
+    if wider.is_empty() || pattern.is_empty() {
         return Err(format!("{option} '{pattern}' matches no case; see `mumbai-conformance list`"));
     }
-    let cases = counted(found, "test case");
-    eprintln!("{option} '{pattern}' matches no whole id, so it selects by substring: {cases}");
-    Ok(substring)
+
+    let shown = wider.join("' and '");
+    eprintln!("{option} '{pattern}' matches no whole id, so it selects by substring, as '{shown}'");
+    Ok(wider)
 }
 
 pub(super) fn main(mut selection: Selection, output: &Output) -> Result<Conclusion, String> {

@@ -353,6 +353,7 @@ fn only_a_pattern_that_matches_no_whole_id_selects_by_substring() {
     let part = list("LIV-001/plain", 0);
     assert!(part.contains("MGP1-LIV-001/plain-ping"), "{part}");
     assert!(part.contains("selects by substring"), "{part}");
+    assert!(list("archive", 0).contains("MGP1-ARC-003/"));
     assert!(!list("MGP1-LIV-001", 0).contains("selects by substring"));
 
     for unknown in ["no-such-case", ""] {
