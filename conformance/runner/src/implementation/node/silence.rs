@@ -8,7 +8,7 @@
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::ready::{ReadinessProbe, has_unread_answer, send_ping};
 use super::{Launcher, NodeProcess, NodeSettings};
@@ -144,7 +144,7 @@ impl SilentProcess {
             if !stays_silent(probes) {
                 return None;
             }
-            share += processor_share() / f64::from(LOAD_SAMPLES);
+            share += recent_processor_share() / f64::from(LOAD_SAMPLES);
         }
 
         let has_hung =
@@ -152,6 +152,17 @@ impl SilentProcess {
         let verdict = judge(&self.settings, limit, share);
         has_hung.then(|| Hang { verdict, log: lock(&self.process).log() })
     }
+}
+
+/// Returns the suite's share of a CPU. Watches that measured it at the same time would starve each
+/// other, so they share one measurement for a second.
+fn recent_processor_share() -> f64 {
+    static LATEST: Mutex<Option<(Instant, f64)>> = Mutex::new(None);
+
+    let mut latest = lock(&LATEST);
+    latest.take_if(|(began, _)| began.elapsed() > Duration::from_secs(1));
+    let (_, share) = latest.get_or_insert_with(|| (Instant::now(), processor_share()));
+    *share
 }
 
 /// Judges a silence of this length, during which the suite got this share of a CPU.
