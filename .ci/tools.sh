@@ -141,18 +141,16 @@ use_go() {
 
 # Provides Rust's standard library for other targets, from conda-forge if micromamba is installed, or else from rustup.
 use_rust_targets() {
-  # This is the newest version that conda-forge is known to have for both targets.
-  local version=1.96.0 wanted target packages=()
+  local version target packages=()
   if ! command -v micromamba >/dev/null; then
     rustup target add "$@"
     return
   fi
-  wanted=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
-  printf '%s\n' "$wanted" "$version" | sort --version-sort --check=quiet ||
-    skip "checking for $* needs Rust $wanted or newer, but conda-forge has only $version"
+  version=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
   for target in "$@"; do packages+=("rust-std-$target=$version"); done
   [[ -x $TARGET/cross/bin/cargo ]] ||
-    micromamba create --quiet --yes --prefix "$TARGET/cross" --channel conda-forge "rust=$version" "${packages[@]}"
+    micromamba create --quiet --yes --prefix "$TARGET/cross" --channel conda-forge "rust=$version" "${packages[@]}" ||
+    skip "checking for $* needs Rust $version, which micromamba could not install"
   PATH=$TARGET/cross/bin:$PATH
 }
 
