@@ -91,8 +91,7 @@ fn holds(peer: &UdpPeer, digests: &Value) -> bool {
 fn differing_digits(peer: &UdpPeer, digests: &Value) -> Option<BTreeSet<String>> {
     let mark = peer.received_count();
     peer.send("SYNC", json!({"prefix": "", "digests": digests}));
-    let response =
-        peer.wait_since(mark, |it| it.kind() == "SYNC" && it.get("data/digests").is_null())?;
+    let response = peer.wait_since(mark, |reply| reply.kind().is_sync_response())?;
     let named = response.get("data/more").as_str()?.chars().map(String::from);
     let sent = response.get("data/localData").as_object()?.keys();
     Some(named.chain(sent.map(|key| path(key)[..1].to_owned())).collect())
