@@ -164,14 +164,6 @@ fn one_skipped_case_makes_its_profile_partial_and_the_verdict_says_why() {
 }
 
 #[test]
-fn a_requirement_about_a_feature_that_is_not_claimed_does_not_apply() {
-    let without = &assessed(all_pass(&["core", "sealed"])).profiles[1];
-    let with = &assessed(all_pass(&["core", "legacy", "sealed"])).profiles[2];
-    assert_eq!(without.verdict, Conformant);
-    assert_eq!(without.testable + 1, with.testable);
-}
-
-#[test]
 fn a_default_that_differs_or_cannot_be_measured_does_not_prevent_conformance() {
     let differs = Violation {
         only_warns: Some(WarningReason::OtherDefault),

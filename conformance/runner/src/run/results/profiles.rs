@@ -201,9 +201,10 @@ pub fn assess<'a>(
     let mut verdicts = Vec::new();
     for claim in &results.claims {
         let applied = applied_cases(claim, results, &suite, &is_selected);
-        let all = requirements::all().iter();
-        let applicable =
-            Vec::from_iter(all.filter(|requirement| applies(requirement, claim, &suite)));
+        let applies = |requirement: &&Requirement| {
+            requirements::reason_not_to_judge(&requirement.id, &claim.profiles).is_none()
+        };
+        let applicable = Vec::from_iter(requirements::all().iter().filter(applies));
 
         let mut assessed = BTreeSet::new();
         for Requirement { profile, .. } in requirements::all() {
@@ -248,17 +249,6 @@ fn applied_cases<'a>(
         }
     }
     applied
-}
-
-/// Returns whether a requirement applies to a node. A requirement of a claimed profile can still be
-/// about a feature that the node lacks. All of the requirement's own cases then need another
-/// profile.
-fn applies(requirement: &Requirement, claim: &Claim, suite: &[&Case]) -> bool {
-    if requirements::reason_not_to_judge(&requirement.id, &claim.profiles).is_some() {
-        return false;
-    }
-    let mut own = suite.iter().filter(|case| case.requirements[0] == requirement.id).peekable();
-    own.peek().is_none() || own.any(|case| case.applies_to(&claim.profiles))
 }
 
 /// Returns `None` if the outcome shows that the case does not apply to this node after all. Such
