@@ -152,7 +152,9 @@ fn partly_checked(outcomes: &[&Outcome]) -> Vec<&'static str> {
         passed.any(|outcome| outcome.requirements.iter().any(|listed| listed == id))
     };
     let mut ids = Vec::from_iter(unchecked_clauses().iter().map(|clause| clause.id.as_str()));
-    ids.dedup();
+    // The clauses of one requirement need not be adjacent.
+    let mut seen = BTreeSet::new();
+    ids.retain(|id| seen.insert(*id));
     ids.retain(has_passed);
     ids
 }
