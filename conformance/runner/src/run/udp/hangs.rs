@@ -8,6 +8,7 @@ use crate::implementation::Implementation;
 use crate::implementation::node::silence::Hang;
 use crate::lock;
 use crate::run::case::complete;
+use crate::run::outcome::status::OutcomeStatus;
 use crate::run::outcome::{Crash, CrashCause, Outcome, Stage};
 use crate::run::progress::Progress;
 use crate::spec::requirements;
@@ -112,8 +113,9 @@ fn report_hang(
 
     let witness = outcome.first_attempt.as_deref().unwrap_or(outcome);
     let Some(mut hung) = outcome_of_hang(hang, witness, implementation, case) else { return };
-    // An inconclusive silence only spoils a pass.
-    if !hung.has_crashed() && outcome.is_problem() {
+    // An inconclusive silence must not take the place of a worse result.
+    let is_worse = matches!(outcome.status(), OutcomeStatus::Fail | OutcomeStatus::Error);
+    if !hung.has_crashed() && is_worse {
         return;
     }
     hung.took = outcome.took;
@@ -157,5 +159,38 @@ pub(super) fn outcome_of_hang(
         }
         hung.crash = Some(Crash::of(CrashCause::Hang));
     }
-    Some(complete(implementation, case, hung))
+
+    let mut hung = complete(implementation, case, hung);
+    // A known failure covers other inconclusive results, but this one may be a new hang.
+    if !hung.has_crashed() {
+        hung.known_failure = None;
+    }
+    Some(hung)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::implementation::KnownFailure;
+
+    #[test]
+    fn no_known_failure_covers_a_silence_on_a_starved_machine() {
+        let case = crate::cases::declare("MGP1-JSN-003/x", "").over_udp(|_| Ok(()));
+        let mut implementation = Implementation::named("n");
+        implementation.known_failures.push(KnownFailure {
+            case: case.id.clone(),
+            reason: String::new(),
+            requirement: None,
+            crashes: false,
+            place: String::new(),
+        });
+        let failure = Verdict::fail("MGP1-JSN-003", "x", "y");
+        let mut outcomes = [complete(&implementation, &case, failure.into())];
+        assert_eq!(outcomes[0].status(), OutcomeStatus::Known);
+
+        let hang = Hang { verdict: Verdict::inconclusive("x", "y"), log: None };
+        let witnesses = std::slice::from_ref(&case.id);
+        report_hang(&hang, witnesses, &implementation, &[&case], &mut outcomes);
+        assert_eq!(outcomes[0].status(), OutcomeStatus::Inconclusive);
+    }
 }
