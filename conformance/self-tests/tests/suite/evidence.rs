@@ -251,17 +251,6 @@ fn blocks_once(mark: &str, seconds: u32) -> String {
     format!("def got(it): b'{mark}' in it and once() and time.sleep({seconds}); return it")
 }
 
-/// Returns a bug that delays five answers of one process by 8 s each, from the first answer with
-/// `mark` on. Any later PING has to wait for longer than a start timeout of 15 s.
-fn lags_once(mark: &str) -> String {
-    format!(
-        "delays = []\n\
-         def sent(it):\n \
-           if '\"{mark}' in json.dumps(it) and once(): delays.extend([8] * 5)\n \
-           if it['type'] == 'PONG' and delays: time.sleep(delays.pop())"
-    )
-}
-
 #[test]
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn one_hang_of_a_python_node_fails_the_run_but_a_stall_or_a_backlog_does_not() {
@@ -270,7 +259,16 @@ fn one_hang_of_a_python_node_fails_the_run_but_a_stall_or_a_backlog_does_not() {
     assert_eq!(hung["profiles"][0]["violated"][0], "MGP1-ERR-004");
 
     report(&blocks_once("peer-", 6), "", &arguments, 0);
-    report(&lags_once("peer-"), "", &arguments, 0);
+
+    // Within the start timeout, only the answers to the closed peers of the case arrive.
+    let lags = r#"
+import threading
+lags, send_now = [], socket.socket.sendto
+def sent(it): '"peer-' in json.dumps(it) and once() and lags.append(20)
+def send_late(*all): threading.Timer(lags[0], send_now, all).start() if lags else send_now(*all)
+socket.socket.sendto = send_late
+"#;
+    report(lags, "", &arguments, 0);
 }
 
 #[test]
@@ -282,7 +280,14 @@ fn a_hang_of_a_python_node_ends_the_long_wait_of_a_case_but_a_backlog_does_not()
     assert!(hung["actual"].as_str().unwrap().starts_with("a hang"), "{hung}");
     assert_eq!(hung["attempts"], Value::Null, "a hang needs no retry");
 
-    report(&lags_once("stream-"), "", &format!("run {options} --case {STREAM}"), 0);
+    // Any PING after the stream has to wait for longer than the start timeout.
+    let lags = r#"
+delays = []
+def sent(it):
+    if '"stream-' in json.dumps(it) and once(): delays.extend([8] * 5)
+    if it['type'] == 'PONG' and delays: time.sleep(delays.pop())
+"#;
+    report(lags, "", &format!("run {options} --case {STREAM}"), 0);
 }
 
 #[test]
