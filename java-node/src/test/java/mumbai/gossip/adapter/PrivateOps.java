@@ -1,14 +1,14 @@
 package mumbai.gossip.adapter;
 
-import com.fasterxml.jackson.databind.node.ArrayNode;
-import com.fasterxml.jackson.databind.node.JsonNodeFactory;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.util.List;
 import mumbai.gossip.protocol.Event;
 import mumbai.gossip.protocol.Machine;
 import mumbai.gossip.protocol.Status;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.RefusedException;
+import tools.jackson.databind.node.ArrayNode;
+import tools.jackson.databind.node.JsonNodeFactory;
+import tools.jackson.databind.node.ObjectNode;
 
 /** The private capability of the reference adapters (conformance/cluster-tests/README.md). The suite never uses it. */
 final class PrivateOps {

@@ -4,7 +4,6 @@ import static mumbai.gossip.protocol.ConfigBuilder.address;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import com.fasterxml.jackson.databind.node.IntNode;
 import com.sun.management.ThreadMXBean;
 import java.lang.management.ManagementFactory;
 import java.util.LinkedHashMap;
@@ -13,6 +12,7 @@ import java.util.Map;
 import java.util.function.Predicate;
 import mumbai.gossip.wire.RefusedException;
 import org.junit.jupiter.api.Test;
+import tools.jackson.databind.node.IntNode;
 
 /** Measures work in allocated bytes, which unlike time do not depend on the machine's load. */
 class DepartureCostTest {
