@@ -56,6 +56,7 @@ impl Native {
             (Self::Text(text), _) => Some(json!(text)),
             (Self::Char(character), _) => Some(json!(character)),
             (Self::Enum, _) => Some(json!("RED")),
+            (Self::Instant, Java) => Some(json!("1970-01-01T00:00:00Z")),
             (Self::Surrogate(_) | Self::Instant, _) => None,
 
             (Self::Integer(digits), Rust) if !fits_64_bits(digits) => None,
@@ -74,8 +75,7 @@ impl Native {
             (Self::Bytes(digits), Java) => {
                 Some(json!(BASE64_STANDARD.encode(hex::decode(digits).unwrap())))
             }
-            (Self::Optional(inner), Rust) => inner.expected(writer),
-            (Self::Optional(_), _) => None,
+            (Self::Optional(inner), _) => inner.expected(writer),
             (Self::Record(inner), _) => Some(json!({"field": inner.expected(writer)?})),
             (Self::Set(item), _) => Some(json!([item])),
             (Self::List(items) | Self::Tuple(items), _) => {
