@@ -1,14 +1,20 @@
 """The adapter with the private capability (conformance/cluster-tests/README.md). The suite never uses it."""
 
+from weakref import WeakKeyDictionary
+
 import support  # noqa: F401
 
 from adapter import Adapter, RequestError, describe_effects, main
 from mumbai_gossip._protocol.config import Config
+from mumbai_gossip._protocol.flushes import Flush
 from mumbai_gossip._protocol.machine import Machine
 from mumbai_gossip._time import Now
 from mumbai_gossip._wire.json_text import Object
 from mumbai_gossip.errors import Refused
 from mumbai_gossip.events import EntryChanged, SeedsSilent
+
+# The flush that each machine has begun last.
+_FLUSHES: WeakKeyDictionary[Machine, Flush] = WeakKeyDictionary()
 
 
 class PrivateAdapter(Adapter):
@@ -53,6 +59,14 @@ def _call(adapter: Adapter, request: Object) -> Object:
             return _check_clock(machine, now, request.get("deletes"))
         case "stop":
             machine.stop(now, request.get("timeout"))
+        case "flush":
+            _FLUSHES[machine] = machine.begin_flush(now)
+        case "endFlush":
+            return {"unconfirmed": machine.end_flush(_FLUSHES.pop(machine))}
+        case "expectDeletions":
+            machine.expect_missed_deletions()
+        case "takeStored":
+            return {"keys": [entry.key for entry in machine.take_stored()]}
         case "setSeeds":
             machine.set_seeds(now, request["seeds"], is_complete=not request["awaitsMore"])
         case "expectSeed":
@@ -70,6 +84,9 @@ def _status(machine: Machine) -> Object:
     return {
         "synchronized": machine.is_synchronized,
         "loaded": machine.is_loaded,
+        "readsWaitUntil": machine.reads_wait_until,
+        "flushed": machine in _FLUSHES and _FLUSHES[machine].is_done,
+        "acceptsWrites": machine.accepts_writes,
         "left": machine.has_left,
         "confirmed": machine.is_stop_confirmed,
         "lostWrites": machine.lost_writes(),

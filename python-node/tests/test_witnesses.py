@@ -65,7 +65,7 @@ class Responses(unittest.TestCase):
 
     def test_a_response_does_not_count_if_the_peer_may_have_written_it_while_the_digit_was_empty(self) -> None:
         self.begin_stop()
-        self.witnesses.carried.clear()
+        self.witnesses._carried.clear()
         self.send("GOSSIP", 1_120, localData={"w7": self.w7})
         self.answer(1_100)
 

@@ -20,6 +20,39 @@ class ClockRepair(Enum):
     AWAITING_EXCHANGE = auto()
 
 
+class BlindWrites:
+    """The writes of an encrypted node that no peer's clock has vouched for.
+
+    With a wrong clock, such a node hears from nobody (MGP1-SEA-008), so it cannot refuse a write. It dates these
+    writes again when its clock steps, or they would lose against older values.
+    """
+
+    def __init__(self, *, is_encrypted: bool) -> None:
+        self._is_encrypted = is_encrypted
+        # When each key was written since the start or the last step. None once a peer has agreed with the clock.
+        self._written: dict[str, Mono] | None = {} if is_encrypted else None
+
+    def record(self, key: str, written: Mono) -> None:
+        """Records a write or deletion of the application."""
+        if self._written is not None:
+            self._written[key] = written
+
+    def forget(self, key: str) -> None:
+        """Forgets an entry that the store has replaced or dropped."""
+        if self._written:
+            self._written.pop(key, None)
+
+    def on_agreement(self) -> None:
+        """Records that a peer's clock is close to this node's."""
+        self._written = None
+
+    def on_step(self) -> dict[str, Mono]:
+        """Records a step of the wall clock, and returns the writes to date again."""
+        written = self._written or {}
+        self._written = {} if self._is_encrypted else None
+        return written
+
+
 class Repair(Enum):
     """What to do with a future-dated entry."""
 

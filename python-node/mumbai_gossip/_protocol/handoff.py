@@ -1,8 +1,8 @@
-"""The rounds in which a leaving node repeats its writes (chapter 16)."""
+"""The rounds in which a leaving or flushing node repeats its writes (chapter 16)."""
 
 from collections import deque
 
-from .._time import Millis, Mono
+from .._time import NEVER, Millis, Mono
 from .._wire.entry import Entry
 
 _MAX_WRITES = 1_000
@@ -46,15 +46,15 @@ class PendingWrites:
 
 
 class Handoff:
-    """The rounds before leaving. Each broadcasts the pending writes, then probes (MGP1-REC-010)."""
+    """The rounds of a stop or a flush. Each broadcasts the pending writes, then probes (MGP1-REC-010)."""
 
-    def __init__(self, pause: Millis) -> None:
+    def __init__(self, pause: Millis, first_round: Mono) -> None:
         """`pause` is the time between two rounds."""
         self._pause = pause
         # How many rounds members have yet to answer.
         self.rounds_needed = 0
         # When the next round begins, or None while a round's entries are being broadcast.
-        self._next_round: Mono | None = Mono(0)
+        self._next_round: Mono | None = first_round
         # When the probes of the unanswered rounds were sent.
         self._probed: list[Mono] = []
 
@@ -62,6 +62,11 @@ class Handoff:
     def is_running(self) -> bool:
         """Whether members have yet to answer a round that MGP1-REC-010 asks for."""
         return self.rounds_needed > 0
+
+    @property
+    def next_round(self) -> Mono:
+        """The earliest time of the next round, unless a round is under way."""
+        return NEVER if self._next_round is None else self._next_round
 
     def begin_round(self, mono: Mono) -> bool:
         """Returns whether a round begins now. The caller then broadcasts the pending writes."""

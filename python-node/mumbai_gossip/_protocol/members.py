@@ -95,6 +95,8 @@ class Members:
         self._lost: dict[str, Mono] = {}
         # Those of them that had announced their departure.
         self._departed: set[str] = set()
+        # When each of the others started, if it was a member in this run.
+        self._lost_starts: dict[str, Mono] = {}
         # The members whose clocks were too far from this node's for a write, at their last answer.
         self._skewed: set[str] = set()
         # When the oldest member that has not left started, or None if that has to be found again.
@@ -286,6 +288,7 @@ class Members:
             self._remove(min(dead, key=lambda member: member.since), mono)
 
         self._lost.pop(address, None)
+        self._lost_starts.pop(address, None)
         member = self._members[address] = Member(address)
         return member
 
@@ -300,8 +303,11 @@ class Members:
                 del self._lost[next(iter(self._lost))]
             self._lost[member.address] = mono
             self._departed = (self._departed & self._lost.keys()) - {member.address}
+            self._lost_starts = {lost: start for lost, start in self._lost_starts.items() if lost in self._lost}
             if member.has_left:
                 self._departed.add(member.address)
+            else:
+                self._lost_starts[member.address] = member.started
 
     def _set_state(self, member: Member, state: str | None, mono: Mono) -> None:
         if member.state != state:
@@ -351,12 +357,13 @@ class Members:
         """Returns by when a member must have started to be *senior*, or None if this node is not *junior*.
 
         In its first ten minutes, a node is junior if the oldest member has run for over twice as long, and for
-        three `syncInterval`s longer. Two juniors may be jobs that are both about to leave. A DEAD member counts,
-        because it may only be cut off.
+        three `syncInterval`s longer. Two juniors may be jobs that are both about to leave. A DEAD or removed
+        member counts, because it may only be cut off.
         """
         if self._oldest_start is None:
             starts = (member.started for member in self if not (member.is_legacy or member.has_left))
-            self._oldest_start = min(starts, default=NEVER)
+            removed = (start for lost, start in self._lost_starts.items() if lost in self._lost)
+            self._oldest_start = min((*starts, *removed), default=NEVER)
 
         oldest = self._oldest_start
         lead = max((mono - oldest) // 2, _SENIOR_LEAD_INTERVALS * self._me.parameters.sync_interval)

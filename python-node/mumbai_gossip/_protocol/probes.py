@@ -35,6 +35,10 @@ class Probes:
         self._last.update(dict.fromkeys(keys, mono))
         return True
 
+    def next_allowed(self, address: str, mono: Mono) -> Mono:
+        """The earliest time at which a trusted address may be probed."""
+        return self._last[address] + self._pause if address in self._last else mono
+
     def open(self, address: str, mono: Mono) -> str:
         """Starts a probe; returns its `pingId`."""
         ping_id = f"{self._random.getrandbits(64):016x}"

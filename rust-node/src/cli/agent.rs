@@ -147,7 +147,7 @@ impl Agent {
         drain(node, self.http_drain.unwrap_or_default()).await;
 
         // Peers learn of the shutdown before any client does.
-        let stopped = node.stop_as_agent().await;
+        let stopped = node.stop().await;
         let result = match stopped {
             Err(loss) if loss.keys().iter().any(|key| server.has_acknowledged(key)) => {
                 Err(CliError::failure(loss))

@@ -227,7 +227,7 @@ mod tests {
             let failure = Failure { cause: Cause::Exit, address };
             let has_room = index.has_room("loop/1");
             record_failure(&mut machine, "a", at(2_000), "loop/1", failure, has_room);
-            for change in machine.take_journal() {
+            for change in machine.take_changes() {
                 index.apply(&change);
             }
         }
@@ -281,7 +281,7 @@ mod tests {
 
             let mut index = NoteIndex::default();
             let mut failures = |machine: &mut Machine| {
-                for change in machine.take_journal() {
+                for change in machine.take_changes() {
                     index.apply(&change);
                 }
                 Remains::read(machine, index.questions(["api/1".to_owned()].into())).failures.len()
@@ -291,7 +291,7 @@ mod tests {
 
             machine.force_delete(at(3_000), "api/1").unwrap();
             assert_eq!(failures(&mut machine), 0);
-            assert_eq!(machine.take_journal(), [], "nothing is read twice");
+            assert_eq!(machine.take_changes(), [], "nothing is read twice");
         }
     }
 }

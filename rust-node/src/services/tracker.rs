@@ -199,7 +199,7 @@ impl Tracker {
         let read = self.node.call(move |machine, now| {
             // Advance the clock first, so that the silences are current.
             machine.tick(now);
-            (Peer::list(machine, timeouts), machine.take_journal(), machine.started())
+            (Peer::list(machine, timeouts), machine.take_changes(), machine.started())
         });
         let (mut peers, journal, started) = read.await?;
         self.apply_journal(journal);

@@ -10,7 +10,7 @@ from ...errors import Refused
 from ..clock_repair import ClockRepair, Repair, is_clock_right, is_clock_slow, repairs
 from ..lifecycle import Discovering, Donor, Loading, Ready
 from ..members import ALIVE
-from ..sync import Done, Partner, fill_response
+from ..sync import Done, Partner, fill_response, longest_exchange
 from ..witnesses import Doubt
 from . import send, write
 from .state import State
@@ -44,6 +44,24 @@ def tick(node: State) -> None:
         node.await_better_donor()
         node.sync.tick(node.members.alive(), mono, Partner.PREFERRED_OR_RANDOM)
     _send_sync_requests(node)
+
+
+def review_long_absence(node: State) -> None:
+    """Ends the wait for missed deletions once no restored entry is in doubt, or peers have stopped asking."""
+    absence = node.long_absence
+    if absence is None:
+        return
+
+    mono = node.now.mono
+    orphans = sum(1 for _ in node.witnesses.unconfirmed(Doubt.ORPHANED, Doubt.MISSING))
+    if orphans < absence.orphans:
+        node.load_wait.on_progress(mono)
+    if orphans < absence.orphans or not node.is_synchronized:
+        absence.last_progress = mono
+    absence.orphans = orphans
+
+    if orphans == 0 or mono - absence.last_progress >= longest_exchange(node.limits):
+        node.long_absence = None
 
 
 def may_have_more_entries(node: State, address: str, state_before: str | None) -> bool:
@@ -88,6 +106,7 @@ def on_sync(node: State, m: Message, skipped: list[Skip], *, has_changes: bool) 
         _on_sync_request(node, m.address, m.prefix, m.digests)
         return
 
+    node.load_wait.on_progress(node.now.mono)
     if has_changes:
         node.reachability.progressed(node.now.mono)
     skipped_future = any(skip.reason == "entry.future" for skip in skipped)

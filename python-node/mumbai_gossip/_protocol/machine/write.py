@@ -1,14 +1,14 @@
 """Local writes, and the upkeep of this node's registrations (chapter 6)."""
 
+from contextlib import suppress
 from typing import Any
 
-from ..._time import Clocks, Wall
+from ..._time import Clocks, Mono, Wall
 from ..._wire.entry import local_entry
 from ...errors import Refused
 from ..broadcast import Source
 from ..leases import registration_time
 from ..lifecycle import Left
-from ..stop import Delivery
 from ..warnings import WarningKind
 from ..witnesses import Doubt
 from .state import State
@@ -23,7 +23,7 @@ def write(node: State, key: str, value: Any, *, registered: bool) -> None:
         raise Refused("entry.capacity")
     write_at(node, node.now.wall, key, value, registered=registered)
     if not registered:
-        node.witnesses.track(key)
+        _track(node, key, node.now.mono)
 
 
 def delete(node: State, key: str) -> None:
@@ -33,7 +33,24 @@ def delete(node: State, key: str) -> None:
     ends_registration = is_own_registration(node, key)
     write_at(node, node.now.wall, key, None, deleted=True)
     if not ends_registration:
-        node.witnesses.track(key)
+        _track(node, key, node.now.mono)
+
+
+def _track(node: State, key: str, written: Mono) -> None:
+    """Records a write of the application, whose loss matters."""
+    node.witnesses.track(key)
+    if node.store.get(key) is not None:
+        node.blind_writes.record(key, written)
+
+
+def date_again(node: State) -> None:
+    """Dates the blind writes by the wall clock, which has just stepped."""
+    for key, written in node.blind_writes.on_step().items():
+        if (entry := node.store.get(key)) is not None:
+            # A longer timestamp may not fit into the entry, which then stays as it is.
+            with suppress(Refused):
+                write_at(node, node.now.wall - (node.now.mono - written), key, entry.value, deleted=entry.deleted)
+                _track(node, key, written)
 
 
 def is_own_registration(node: State, key: str) -> bool:
@@ -105,12 +122,7 @@ def write_at(
     if not is_retraction:
         node.witnesses.doubt(entry, Doubt.WRITTEN)
 
-    delivery = Delivery.HANDOFF if node.stop is None else node.stop.on_write(node.now.mono)
-    if delivery is Delivery.NONE:
-        return
     node.broadcast.add(entry, node.now.mono, Source.GOSSIP)
-    if delivery is Delivery.BROADCAST:
-        return
     node.pending_writes.record(entry, node.now.mono)
 
 

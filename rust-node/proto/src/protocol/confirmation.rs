@@ -3,8 +3,6 @@
 use alloc::collections::BTreeMap;
 use core::net::SocketAddr;
 
-use super::time::Mono;
-
 /// The number that stands for one run of a peer.
 pub(super) type WitnessId = core::num::NonZeroU32;
 
@@ -103,15 +101,14 @@ pub(super) enum Doubt {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Unconfirmed {
     pub(super) doubt: Doubt,
-    pub(super) since: Mono,
     /// Set if the entry is a write or deletion of the application that no peer has ever confirmed.
     /// The result of a stop reports these. Registrations and their deletions do not count.
     pub(super) own: Option<OwnWrite>,
 }
 
 impl Unconfirmed {
-    pub(super) fn new(doubt: Doubt, since: Mono) -> Self {
-        Self { doubt, since, own: None }
+    pub(super) fn new(doubt: Doubt) -> Self {
+        Self { doubt, own: None }
     }
 }
 

@@ -1,9 +1,8 @@
-//! The rounds in which a leaving node repeats its writes (MGP1-REC-002, MGP1-REC-010).
+//! The rounds in which a leaving or flushing node repeats its writes (MGP1-REC-002, MGP1-REC-010).
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 
-use super::stop::WINDOW;
 use super::time::{Millis, Mono};
 use crate::prelude::*;
 use crate::wire::Entry;
@@ -72,36 +71,13 @@ pub(super) struct Handoff {
     /// When the probes of each unanswered round were sent.
     probed: Vec<Mono>,
     pause: Millis,
-    window_end: Mono,
-    /// When [`admit`](Self::admit) first returned false.
-    closed: Option<Mono>,
 }
 
 impl Handoff {
     /// Creates a handoff that waits for `pause` between rounds. It has nothing to do until
     /// [`cover`](Self::cover) is called.
-    pub(super) fn new(pause: Millis, now: Mono) -> Self {
-        Self {
-            rounds_needed: 0,
-            round: Round::Due(now),
-            probed: Vec::new(),
-            pause,
-            window_end: now + WINDOW,
-            closed: None,
-        }
-    }
-
-    /// Decides whether the rounds still cover a new write, if no `Stop` decides that.
-    pub(super) fn admit(&mut self, now: Mono) -> bool {
-        if now >= self.window_end {
-            self.closed.get_or_insert(now);
-        }
-        self.closed.is_none()
-    }
-
-    /// Whether a write at this time was not [admitted](Self::admit).
-    pub(super) fn is_late(&self, written: Mono) -> bool {
-        self.closed.is_some_and(|closed| written >= closed)
+    pub(super) fn new(pause: Millis, first_round: Mono) -> Self {
+        Self { rounds_needed: 0, round: Round::Due(first_round), probed: Vec::new(), pause }
     }
 
     /// Requires as many answered rounds as these writes need.

@@ -53,23 +53,7 @@ pub(super) enum Join {
     /// the node back to this state.
     Probing,
     /// An answer contained heartbeats, which peers send only to their members.
-    Accepted { since: Mono },
-}
-
-impl Join {
-    /// Records an answer with heartbeats. Returns false if the node was already accepted.
-    pub(super) fn accept(&mut self, now: Mono) -> bool {
-        let was_probing = *self == Self::Probing;
-        if was_probing {
-            *self = Self::Accepted { since: now };
-        }
-        was_probing
-    }
-
-    /// Whether the node was accepted at least `duration` ago.
-    pub(super) fn is_accepted_for(self, duration: Millis, now: Mono) -> bool {
-        matches!(self, Self::Accepted { since } if now.since(since) >= duration)
-    }
+    Accepted,
 }
 
 /// A *donor* is the partner of a completed exchange. An older donor is better, because it is less
@@ -275,6 +259,18 @@ fn quiet_period(parameters: &Parameters, members: usize) -> Millis {
     parameters.gossip_interval() * intervals.max(MIN_QUIET_INTERVALS)
 }
 
+/// The node was down for longer than `tombstoneRetention`, so it may have restored deleted keys.
+///
+/// No exchange of its own brings those deletions. A peer replies with them when it loads such a key
+/// (MGP1-ARC-002), so the node is not ready until each restored entry is confirmed or gone.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct LongAbsence {
+    /// The number of entries that are neither.
+    pub(super) orphans: usize,
+    /// When that number last fell.
+    pub(super) last_progress: Mono,
+}
+
 /// How far this node is with leaving the cluster.
 #[derive(Debug)]
 pub(super) enum Shutdown {
@@ -336,16 +332,6 @@ mod tests {
     }
 
     #[test]
-    fn joining_counts_from_the_first_acceptance() {
-        let mut join = Join::Probing;
-        assert!(!join.is_accepted_for(Millis::ZERO, Mono(100)));
-
-        join.accept(Mono(100));
-        join.accept(Mono(900));
-        assert!(join.is_accepted_for(Millis(800), Mono(900)));
-    }
-
-    #[test]
     fn a_node_without_seeds_or_remembered_members_starts_synchronized() {
         let bootstrap = Bootstrap::new(&Parameters::default(), Contacts::Nobody, Mono(0));
         assert!(bootstrap.is_synchronized());
@@ -399,7 +385,7 @@ mod tests {
 
     #[test]
     fn a_larger_cluster_must_stop_revealing_members_for_longer() {
-        let join = Join::Accepted { since: Mono(0) };
+        let join = Join::Accepted;
         let times = [31, 32, 300, 1_000].map(|members| ready_at(join, members, 500));
         assert_eq!(times, [0, 3_500, 3_500, 6_500]);
     }
@@ -422,7 +408,7 @@ mod tests {
     #[test]
     fn discovery_waits_for_heartbeats_but_not_forever() {
         assert_eq!(ready_at(Join::Probing, 1, 0), 30_000);
-        assert_eq!(ready_at(Join::Accepted { since: Mono(0) }, 100, u64::MAX), 30_000);
+        assert_eq!(ready_at(Join::Accepted, 100, u64::MAX), 30_000);
         assert_eq!(ready_at(Join::Probing, 0, 0), 0, "a node without members has nobody to ask");
     }
 }

@@ -79,6 +79,11 @@ impl Probes {
         true
     }
 
+    /// The earliest time at which a trusted address may be probed.
+    pub(super) fn next_allowed(&self, address: SocketAddr, now: Mono) -> Mono {
+        self.last.get(&address).map_or(now, |last| *last + self.interval)
+    }
+
     /// Records a probe and returns its `pingId`: 66 random bits (MGP1-ENV-007).
     pub(super) fn start(
         &mut self,

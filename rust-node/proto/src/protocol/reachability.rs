@@ -79,7 +79,7 @@ impl Reachability {
         if is_due {
             let pause = match join {
                 Join::Probing => Millis::from_secs(60),
-                Join::Accepted { .. } => Millis::from_secs(3_600),
+                Join::Accepted => Millis::from_secs(3_600),
             };
             self.next_seed_report = now + pause;
         }
@@ -116,7 +116,7 @@ mod tests {
     #[test]
     fn silent_seeds_are_reported_less_often_after_joining() {
         let mut reachability = Reachability::new(&config(), Mono(0));
-        let joined = Join::Accepted { since: Mono(0) };
+        let joined = Join::Accepted;
         assert!(!reachability.take_seed_report(Join::Probing, Mono(9_999)));
         assert!(reachability.take_seed_report(Join::Probing, Mono(10_000)));
         assert!(reachability.take_seed_report(joined, Mono(70_000)));

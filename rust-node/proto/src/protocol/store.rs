@@ -13,9 +13,11 @@ use core::ops::RangeInclusive;
 use sha2::{Digest, Sha256};
 
 use super::archive::Archive;
+use super::clock_repair::BlindWrites;
 use super::confirmation::{
-    Confirmer, Doubt, Epoch, FirstRequests, Holders, OwnWrite, Unconfirmed, WitnessId,
+    Confirmer, Doubt, Epoch, FirstRequests, Holders, OwnWrite, Rank, Unconfirmed, WitnessId,
 };
+use super::flushes::Flushes;
 use super::key_cache::{KeyCache, Path};
 use super::parameters::{Parameters, count};
 use super::time::{Millis, Mono, Wall};
@@ -39,9 +41,6 @@ struct Held {
     /// The epoch in which the entry arrived.
     epoch: Epoch,
     holders: Holders,
-    /// Whether the entry is a tombstone that replaced a registration. Such tombstones are not
-    /// archived, or they would crowd out the rest.
-    replaced_registration: bool,
 }
 
 /// The number and the digest of the entries whose paths have the same first byte.
@@ -103,6 +102,8 @@ pub(super) struct Store {
     /// The held entries that no staying peer is known to hold.
     pub(super) unconfirmed: BTreeMap<Path, Unconfirmed>,
     pub(super) first_requests: FirstRequests,
+    pub(super) flushes: Flushes,
+    pub(super) blind_writes: BlindWrites,
     /// Grows whenever an entry other than a registration changes.
     pub(super) revision: u64,
     /// An upper bound on the timestamps of all entries.
@@ -111,12 +112,15 @@ pub(super) struct Store {
     /// Tombstones and registrations by timestamp: the oldest go first.
     tombstones: BTreeSet<(Wall, Path)>,
     registrations: BTreeSet<(Wall, Path)>,
-    /// The changes since the last call of [`take_journal`](Self::take_journal). `None` until the
+    /// The changes since the last call of [`take_changes`](Self::take_changes). `None` until the
     /// first call.
-    journal: Option<Vec<StoreChange>>,
+    changes: Option<Vec<StoreChange>>,
+    /// Likewise for [`take_stored`](Self::take_stored).
+    stored: Option<Vec<Arc<Entry>>>,
     max_entries: usize,
     max_tombstones: usize,
     max_future_skew: Millis,
+    clock_warning: Millis,
     retention: Millis,
 }
 
@@ -129,15 +133,19 @@ impl Store {
             visible: VisibleEntries::new(own_id),
             unconfirmed: BTreeMap::new(),
             first_requests: FirstRequests::default(),
+            flushes: Flushes::default(),
+            blind_writes: BlindWrites::default(),
             revision: 0,
             latest: Wall::MIN,
             blocks: vec![Block::default(); BLOCKS],
             tombstones: BTreeSet::new(),
             registrations: BTreeSet::new(),
-            journal: None,
+            changes: None,
+            stored: None,
             max_entries: count(parameters.max_entries),
             max_tombstones: count(parameters.max_tombstones),
             max_future_skew: parameters.max_future_skew(),
+            clock_warning: Millis(parameters.clock_warning),
             retention: parameters.tombstone_retention(),
         }
     }
@@ -147,11 +155,22 @@ impl Store {
     }
 
     /// Takes the changes of tombstones and registrations. The first call returns all that are held.
-    pub(super) fn take_journal(&mut self) -> Vec<StoreChange> {
-        self.journal.replace(Vec::new()).unwrap_or_else(|| {
+    pub(super) fn take_changes(&mut self) -> Vec<StoreChange> {
+        self.changes.replace(Vec::new()).unwrap_or_else(|| {
             let held = self.iter().filter(|entry| entry.deleted || entry.registered);
             held.map(|entry| StoreChange { entry: Arc::clone(entry), is_stored: true }).collect()
         })
+    }
+
+    /// Takes the entries that have changed the snapshot. The first call starts their list.
+    pub(super) fn take_stored(&mut self) -> Vec<Arc<Entry>> {
+        self.stored.replace(Vec::new()).unwrap_or_default()
+    }
+
+    fn record_stored(&mut self, entry: &Arc<Entry>) {
+        if let Some(stored) = &mut self.stored {
+            stored.push(Arc::clone(entry));
+        }
     }
 
     /// Whether this very entry is stored, and not only an equal one.
@@ -237,12 +256,13 @@ impl Store {
 
         let path = self.path(&entry.key);
         if let Some(archived) = self.archive.get(&path)
-            && !self.is_future(Wall(archived.timestamp), wall)
+            && !self.is_misdated(archived, wall)
             && beats(archived, entry)
         {
             return Ok(Merged::Outdated);
         }
 
+        self.flushes.on_shown(entry);
         self.insert(path, Arc::clone(entry), events);
         if entry.deleted && !self.held.contains_key(&path) {
             return Ok(Merged::Evicted);
@@ -250,6 +270,12 @@ impl Store {
 
         let is_kept = self.drop_excess(path, counters, events);
         if is_kept { Ok(Merged::New) } else { Err(Reason::EntryCapacity) }
+    }
+
+    /// Whether a tombstone expired under a clock that was corrected since. It could delete a later
+    /// write.
+    fn is_misdated(&self, archived: &Entry, wall: Wall) -> bool {
+        Wall(archived.timestamp) > wall + self.clock_warning.min(self.max_future_skew)
     }
 
     /// Whether a received entry replaces the entry that is held for its key.
@@ -264,6 +290,7 @@ impl Store {
             let path = self.path(&expired.key);
             self.remove(path, events);
             self.archive.add(path, Arc::clone(expired));
+            self.record_stored(expired);
         }
     }
 
@@ -337,18 +364,19 @@ impl Store {
     }
 
     /// Marks the entry of a key as unconfirmed, unless a limit has dropped it.
-    pub(super) fn doubt(&mut self, key: &str, doubt: Doubt, since: Mono) {
-        self.mark(key, Unconfirmed::new(doubt, since));
+    pub(super) fn doubt(&mut self, key: &str, doubt: Doubt) {
+        if self.get(key).is_some() {
+            self.unconfirmed.insert(self.path(key), Unconfirmed::new(doubt));
+        }
     }
 
     /// Like [`doubt`](Self::doubt), for a write of the application whose loss a stop reports.
-    pub(super) fn doubt_own(&mut self, key: &str, since: Mono) {
-        self.mark(key, Unconfirmed { doubt: Doubt::Written, since, own: Some(OwnWrite::Unshared) });
-    }
-
-    fn mark(&mut self, key: &str, unconfirmed: Unconfirmed) {
+    pub(super) fn doubt_own(&mut self, key: &str, written: Mono) {
         if self.get(key).is_some() {
-            self.unconfirmed.insert(self.path(key), unconfirmed);
+            let path = self.path(key);
+            let own = Some(OwnWrite::Unshared);
+            self.unconfirmed.insert(path, Unconfirmed { doubt: Doubt::Written, own });
+            self.blind_writes.record(path, written);
         }
     }
 
@@ -372,21 +400,27 @@ impl Store {
     }
 
     /// Marks the entries as unconfirmed whose witnesses are all gone.
-    pub(super) fn find_orphans(&mut self, stays: impl Fn(WitnessId) -> bool, since: Mono) {
+    pub(super) fn find_orphans(&mut self, stays: impl Fn(WitnessId) -> bool) {
         for (path, _) in self.held.iter().filter(|(_, held)| held.holders.are_gone(&stays)) {
-            self.unconfirmed.entry(*path).or_insert(Unconfirmed::new(Doubt::Orphaned, since));
+            self.unconfirmed.entry(*path).or_insert(Unconfirmed::new(Doubt::Orphaned));
         }
     }
 
     /// Records a witness of an entry, if the store holds that version.
     pub(super) fn confirm(&mut self, entry: &Arc<Entry>, witness: Confirmer) {
+        if witness.rank == Rank::Senior {
+            self.flushes.on_shown(entry);
+        }
+
         let path = self.path(&entry.key);
         if self.unconfirmed.get(&path).is_some_and(|entry| !witness.can_confirm(entry)) {
             return;
         }
         if let Some(held) = self.held.get_mut(&path).filter(|held| held.entry == *entry) {
             held.holders.add(witness.id);
-            self.unconfirmed.remove(&path);
+            if self.unconfirmed.remove(&path).is_some() {
+                self.flushes.on_shown(entry);
+            }
         }
     }
 
@@ -401,7 +435,10 @@ impl Store {
         let unconfirmed =
             self.unconfirmed.range(paths).filter(|(_, entry)| witness.can_confirm(entry));
         for path in Vec::from_iter(unconfirmed.map(|(path, _)| *path).filter(is_covered)) {
-            self.held.entry(path).and_modify(|held| held.holders.add(witness.id));
+            if let Some(held) = self.held.get_mut(&path) {
+                held.holders.add(witness.id);
+                self.flushes.on_shown(&held.entry);
+            }
             self.unconfirmed.remove(&path);
         }
     }
@@ -426,7 +463,6 @@ impl Store {
             {
                 if let Some(held) = self.held.get(&path)
                     && held.entry.deleted
-                    && !held.replaced_registration
                 {
                     self.archive.add(path, Arc::clone(&held.entry));
                 }
@@ -484,8 +520,6 @@ impl Store {
             size: u32::try_from(size).unwrap_or(u32::MAX),
             epoch: self.first_requests.current_epoch(),
             holders: Holders::default(),
-            replaced_registration: entry.deleted
-                && self.at(&path).is_some_and(|held| held.registered),
         };
 
         let replaced = self.held.insert(path, held);
@@ -498,10 +532,15 @@ impl Store {
         if !entry.registered {
             self.revision += 1;
         }
+        // A registration is not saved, but the saved entry that it replaces must not return after
+        // a crash.
+        if !entry.registered || before.is_some_and(|before| !before.registered) {
+            self.record_stored(&entry);
+        }
         if let Some(kind) = Expiring::of(&entry) {
             self.by_age(kind).insert((Wall(entry.timestamp), path));
-            if let Some(journal) = &mut self.journal {
-                journal.push(StoreChange { entry: Arc::clone(&entry), is_stored: true });
+            if let Some(changes) = &mut self.changes {
+                changes.push(StoreChange { entry: Arc::clone(&entry), is_stored: true });
             }
         }
 
@@ -529,10 +568,11 @@ impl Store {
     /// Takes an entry that is no longer held out of the digests and the lists by age.
     fn uncount(&mut self, path: Path, Held { entry, digest, .. }: Held) -> Arc<Entry> {
         self.unconfirmed.remove(&path);
+        self.blind_writes.forget(&path);
         if let Some(kind) = Expiring::of(&entry) {
             self.by_age(kind).remove(&(Wall(entry.timestamp), path));
-            if let Some(journal) = &mut self.journal {
-                journal.push(StoreChange { entry: Arc::clone(&entry), is_stored: false });
+            if let Some(changes) = &mut self.changes {
+                changes.push(StoreChange { entry: Arc::clone(&entry), is_stored: false });
             }
         }
 
@@ -604,7 +644,7 @@ impl Store {
 
 /// Whether an entry wins against another entry of its key (MGP1-STO-006). Timestamps come from the
 /// writers' clocks, so of two concurrent writes, the one from the faster clock has the advantage.
-fn beats(entry: &Arc<Entry>, other: &Arc<Entry>) -> bool {
+pub(super) fn beats(entry: &Arc<Entry>, other: &Arc<Entry>) -> bool {
     match entry.timestamp.cmp(&other.timestamp) {
         Ordering::Less => false,
         Ordering::Greater => true,

@@ -22,7 +22,7 @@
 //! the peers' regular SYNC requests have usually confirmed them, unless the peers lack the
 //! `anti-entropy` profile.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
 use core::net::SocketAddr;
 use core::ops::RangeInclusive;
@@ -32,12 +32,14 @@ use super::key_cache::Path;
 use super::members::Members;
 use super::store::{Store, paths_below};
 use super::sync::HEX_DIGITS;
-use super::time::{Mono, Wall};
+use super::time::Wall;
 use crate::prelude::*;
 use crate::wire::{Digests, Entry, Message};
 
 /// The number of unconfirmed entries that a probe tries to carry.
 const SAMPLE: usize = 32;
+/// The number of probes whose entries are remembered. An answer to an older one is most likely lost.
+const MAX_CARRIED: usize = 256;
 
 #[derive(Debug)]
 struct Witness {
@@ -73,8 +75,14 @@ pub(super) struct Witnesses {
     /// By address and `updated`, because a restart may empty a peer's store.
     peers: BTreeMap<(SocketAddr, Wall), Witness>,
     issued_ids: u32,
-    /// The entries in the probes of the handoff, by `pingId`.
-    carried: BTreeMap<String, Vec<Arc<Entry>>>,
+    /// The entries in the probes of the handoff, the oldest first.
+    carried: VecDeque<Carried>,
+}
+
+#[derive(Debug)]
+struct Carried {
+    ping_id: String,
+    entries: Vec<Arc<Entry>>,
 }
 
 impl Witnesses {
@@ -98,7 +106,7 @@ impl Witnesses {
     }
 
     /// Forgets the peers that have left, died or restarted, and finds the entries that this orphans.
-    pub(super) fn review(&mut self, store: &mut Store, members: &Members, now: Mono) {
+    pub(super) fn review(&mut self, store: &mut Store, members: &Members) {
         let before = self.peers.len();
         self.peers.retain(|(address, updated), _| members.is_staying(*address, *updated));
         if self.peers.len() == before {
@@ -106,7 +114,7 @@ impl Witnesses {
         }
 
         let staying: BTreeSet<_> = self.peers.values().map(|peer| peer.id).collect();
-        store.find_orphans(|id| staying.contains(&id), now);
+        store.find_orphans(|id| staying.contains(&id));
 
         for peer in self.peers.values() {
             if let Some(digests) = &peer.digests {
@@ -145,8 +153,11 @@ impl Witnesses {
     }
 
     /// Records the entries that a probe has carried, which its answer confirms.
-    pub(super) fn probed(&mut self, ping_id: String, carried: Vec<Arc<Entry>>) {
-        self.carried.insert(ping_id, carried);
+    pub(super) fn probed(&mut self, ping_id: String, entries: Vec<Arc<Entry>>) {
+        if self.carried.len() >= MAX_CARRIED {
+            self.carried.pop_front();
+        }
+        self.carried.push_back(Carried { ping_id, entries });
     }
 
     /// Confirms the entries of the probe that a peer has answered with `heartbeats`.
@@ -163,8 +174,13 @@ impl Witnesses {
         let answered = Wall(answer.timestamp);
         let is_ahead = store.is_future(answered, wall);
 
-        let carried = answer.data.ping_id.as_ref().and_then(|id| self.carried.remove(id));
-        for entry in carried.unwrap_or_default() {
+        let is_answered = |probe: &Carried| Some(&probe.ping_id) == answer.data.ping_id.as_ref();
+        let position = self.carried.iter().position(is_answered);
+        let Some(carried) = position.and_then(|position| self.carried.remove(position)) else {
+            return;
+        };
+
+        for entry in carried.entries {
             if !is_ahead && store.is_acceptable(&entry, answered) {
                 store.confirm(&entry, self.confirmer(answer, rank));
             } else if store.holds(&entry) {
@@ -282,7 +298,7 @@ mod tests {
             let witnesses = Witnesses::default();
             for key in ["a", "b", "w7"] {
                 store.restore(&entry(key, 1, "own"), &mut Vec::new());
-                store.doubt(key, Doubt::Orphaned, Mono(0));
+                store.doubt(key, Doubt::Orphaned);
             }
             store.first_requests.on_request(address(1));
             Self { store, witnesses }
@@ -295,7 +311,7 @@ mod tests {
 
         fn write(mut self, entry: &Arc<Entry>) -> Self {
             self.store.restore(entry, &mut Vec::new());
-            self.store.doubt(&entry.key, Doubt::Written, Mono(0));
+            self.store.doubt(&entry.key, Doubt::Written);
             self
         }
 

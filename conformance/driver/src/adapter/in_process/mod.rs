@@ -7,7 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use mumbai_gossip_proto::protocol::{
-    Config, Event, Machine, MemberChange, Now, Parameters, Snapshot, Status,
+    Config, Event, FlushId, Machine, MemberChange, Now, Parameters, Snapshot, Status,
 };
 use mumbai_gossip_proto::sealed::{self, Keyring, Plain};
 use mumbai_gossip_proto::wire::{
@@ -33,6 +33,8 @@ struct Node {
     lease: u64,
     /// Whether its effects include the private reports.
     is_private: bool,
+    /// The flush that the private capability has begun last.
+    flush: Option<FlushId>,
 }
 
 /// A request of the adapter protocol, without its `id`.
@@ -287,7 +289,8 @@ impl RustInProcess {
             machine.inherit_registrations(config.lease);
         }
 
-        let mut node = Node { machine, lease: config.lease, is_private: config.private };
+        let mut node =
+            Node { machine, lease: config.lease, is_private: config.private, flush: None };
         let effects = node.effects();
         self.nodes.insert(name, node);
         Ok(effects)

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use mumbai_gossip_proto::protocol::{Event, Machine, Now};
+use mumbai_gossip_proto::protocol::{Event, FlushId, Machine, Now};
 use mumbai_gossip_proto::wire::{Entry, Reason};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -18,6 +18,10 @@ pub(super) enum Call {
     Status,
     CheckClock { deletes: Option<String> },
     Stop { timeout: Option<u64> },
+    Flush,
+    EndFlush,
+    ExpectDeletions,
+    TakeStored,
     SetSeeds { seeds: Vec<SocketAddr>, awaits_more: bool },
     ExpectSeed,
     Renew,
@@ -27,10 +31,19 @@ impl Call {
     pub(super) fn answer(self, node: &mut Node, now: Now) -> Value {
         let machine = &mut node.machine;
         match self {
-            Self::Status => return status(machine),
+            Self::Status => return status(machine, node.flush),
             Self::CheckClock { deletes } => return check_clock(machine, now, deletes),
             Self::Stop { timeout: None } => machine.stop(now, Duration::MAX),
             Self::Stop { timeout: Some(ms) } => machine.stop_within(now, Duration::from_millis(ms)),
+            Self::Flush => node.flush = Some(machine.begin_flush(now)),
+            Self::EndFlush => {
+                return json!({"unconfirmed": node.flush.take().map(|id| machine.end_flush(id))});
+            }
+            Self::ExpectDeletions => machine.expect_missed_deletions(),
+            Self::TakeStored => {
+                let stored = machine.take_stored();
+                return json!({"keys": Vec::from_iter(stored.iter().map(|entry| &entry.key))});
+            }
             Self::SetSeeds { seeds, awaits_more } => machine.set_seeds(now, seeds, awaits_more),
             Self::ExpectSeed => machine.set_seeds(now, Vec::new(), true),
             Self::Renew => machine.renew_registrations(now),
@@ -39,13 +52,16 @@ impl Call {
     }
 }
 
-fn status(machine: &Machine) -> Value {
+fn status(machine: &Machine, flush: Option<FlushId>) -> Value {
     let accepted = machine.counters().accepted_by_key().map(|(key, count)| {
         (key.map_or_else(|| "plain".to_owned(), |key| key.to_string()), count.into())
     });
     json!({
         "synchronized": machine.is_synchronized(),
         "loaded": machine.is_loaded(),
+        "readsWaitUntil": machine.reads_wait_until(),
+        "flushed": flush.is_some_and(|id| machine.is_flushed(id)),
+        "acceptsWrites": machine.accepts_writes(),
         "left": machine.has_left(),
         "confirmed": machine.is_stop_confirmed(),
         "lostWrites": machine.lost_writes(),

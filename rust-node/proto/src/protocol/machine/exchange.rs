@@ -24,6 +24,7 @@ impl Machine {
             return;
         }
 
+        self.load_wait.on_progress(self.now.mono);
         if found_new {
             self.reachability.progressed(self.now.mono);
         }
@@ -118,7 +119,7 @@ impl Machine {
                         self.write_at(self.now.wall, &entry.key, entry.value.clone(), kind);
                     if written.is_ok() && !was_own_write {
                         // The application did not write it, so its loss must not fail a stop.
-                        self.store.doubt(&entry.key, Doubt::Written, self.now.mono);
+                        self.store.doubt(&entry.key, Doubt::Written);
                     }
                 }
                 Repair::Forget(entry) => self.store.forget(&entry.key, &mut self.events),
@@ -196,6 +197,29 @@ impl Machine {
         let activity = self.sync.activity(self.now.mono);
         self.bootstrap.may_wait_for(activity, &self.config.parameters, self.now.mono)
             && (self.bootstrap.needs_exchange() || self.better_donor().is_some())
+    }
+
+    /// Ends the wait for missed deletions once no restored entry is in doubt, or peers have stopped
+    /// asking.
+    pub(super) fn review_long_absence(&mut self) {
+        let Some(absence) = &mut self.long_absence else { return };
+        let now = self.now.mono;
+        let doubts = self.store.unconfirmed.values().map(|entry| entry.doubt);
+        let orphans =
+            doubts.filter(|doubt| matches!(doubt, Doubt::Orphaned | Doubt::Missing)).count();
+
+        if orphans < absence.orphans {
+            self.load_wait.on_progress(now);
+        }
+        if orphans < absence.orphans || !self.bootstrap.is_synchronized() {
+            absence.last_progress = now;
+        }
+        absence.orphans = orphans;
+
+        let patience = sync::longest_exchange(&self.config.parameters);
+        if orphans == 0 || now.since(absence.last_progress) >= patience {
+            self.long_absence = None;
+        }
     }
 
     /// Sends the SYNC requests that are due, starting a new exchange if it is time for one.

@@ -199,6 +199,11 @@ impl Member {
         self.identity.clock.to_wall(now).signed_difference(self.identity.updated)
     }
 
+    /// Like [`uptime`](Self::uptime), but never negative.
+    fn age(&self, now: Mono) -> Millis {
+        Millis(self.uptime(now).try_into().unwrap_or(0))
+    }
+
     /// The state that a member that is not DEAD should have now (MGP1-LIV-008 to MGP1-LIV-011).
     fn due_state(&self, parameters: &Parameters, now: Mono) -> State {
         let silence = now.since(self.heard);
@@ -227,6 +232,8 @@ impl Member {
 struct Remembered {
     since: Mono,
     has_left: bool,
+    /// How long it had been running at its removal. Unknown for a member of a previous run.
+    uptime: Option<Millis>,
 }
 
 /// A node's members. The node itself is not among them.
@@ -661,7 +668,7 @@ impl Members {
     /// Remembers the members of a previous run as if they had just been removed.
     pub(super) fn remember(&mut self, addresses: &[SocketAddr], now: Mono) {
         let addresses = addresses.iter().take(count(self.parameters.max_members));
-        let member = Remembered { since: now, has_left: false };
+        let member = Remembered { since: now, has_left: false, uptime: None };
         self.remembered.extend(addresses.map(|address| (*address, member)));
     }
 
@@ -704,7 +711,9 @@ impl Members {
         {
             self.remembered.remove(&oldest);
         }
-        self.remembered.insert(address, Remembered { since: now, has_left: member.has_left() });
+        let uptime = Some(member.age(now));
+        self.remembered
+            .insert(address, Remembered { since: now, has_left: member.has_left(), uptime });
     }
 
     fn is_full(&self) -> bool {

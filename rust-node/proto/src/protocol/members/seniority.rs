@@ -3,12 +3,12 @@
 //!
 //! In its first ten minutes, a node is *junior* if the oldest member has run for over twice as long,
 //! and for three `syncInterval`s longer. Only the members that are not junior by the same measure,
-//! the *seniors*, can then confirm its own writes. A DEAD member counts, because it may only be cut
-//! off.
+//! the *seniors*, can then confirm its own writes. A DEAD or removed member counts, because it may
+//! only be cut off.
 
 use core::net::SocketAddr;
 
-use super::{Member, Members};
+use super::Members;
 use crate::prelude::*;
 use crate::protocol::time::{Millis, Mono};
 
@@ -19,24 +19,31 @@ const SENIOR_LEAD_INTERVALS: u64 = 3;
 
 impl Members {
     /// The members that alone can confirm the writes of this node, which began at `own_start`.
-    /// Empty if any member can.
-    pub(in crate::protocol) fn seniors(&self, own_start: Mono, now: Mono) -> Vec<SocketAddr> {
+    /// `None` if any member can.
+    pub(in crate::protocol) fn seniors(
+        &self,
+        own_start: Mono,
+        now: Mono,
+    ) -> Option<Vec<SocketAddr>> {
         let own = now.since(own_start);
         if own >= SENIOR_AGE {
-            return Vec::new();
+            return None;
         }
 
-        let uptime = |member: &Member| Millis(member.uptime(now).try_into().unwrap_or(0));
         let staying =
             self.members.iter().filter(|(_, member)| !member.legacy && !member.has_left());
-        let oldest = staying.clone().map(|(_, member)| uptime(member)).max().unwrap_or_default();
+        let removed = self.remembered.values().filter(|member| !member.has_left);
+        let removed_ages =
+            removed.filter_map(|member| Some(member.uptime? + now.since(member.since)));
+        let oldest =
+            staying.clone().map(|(_, member)| member.age(now)).chain(removed_ages).max()?;
 
         let lead = self.parameters.sync_interval() * SENIOR_LEAD_INTERVALS;
-        let least_uptime = Millis(oldest.0.div_ceil(2)).min(oldest - lead).min(SENIOR_AGE);
-        if own >= least_uptime {
-            return Vec::new();
+        let least_age = Millis(oldest.0.div_ceil(2)).min(oldest - lead).min(SENIOR_AGE);
+        if own >= least_age {
+            return None;
         }
-        let seniors = staying.filter(|(_, member)| uptime(member) >= least_uptime);
-        seniors.map(|(address, _)| *address).collect()
+        let seniors = staying.filter(|(_, member)| member.age(now) >= least_age);
+        Some(seniors.map(|(address, _)| *address).collect())
     }
 }

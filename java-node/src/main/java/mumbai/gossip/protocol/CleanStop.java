@@ -6,7 +6,6 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
 import mumbai.gossip.protocol.Broadcast.Source;
-import mumbai.gossip.protocol.Stop.Awaiting;
 import mumbai.gossip.protocol.Witnesses.Doubt;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Message;
@@ -19,6 +18,7 @@ import org.jspecify.annotations.Nullable;
  * <p>During the <em>handoff</em>, the node works in <em>rounds</em>. A round broadcasts the entries that peers may
  * lack, and then probes members. An answer acknowledges the round, and can start an exchange that shows which entries
  * the member holds. Rounds continue while {@link Handoff} needs answers or {@link Witnesses} awaits a confirmation.
+ * A flush that is overdue runs the same rounds.
  */
 final class CleanStop {
     private final NodeState node;
@@ -55,9 +55,11 @@ final class CleanStop {
         return stop != null;
     }
 
-    /** Returns when the stop may be over. */
+    /** Returns when the next round can begin, or the stop may be over. */
     Mono due() {
-        return stop == null ? Mono.NEVER : stop.wake(node.mono());
+        Mono nextRound = node.handoff().map(Handoff::nextRound).orElse(node.flushes.overdue());
+        Mono stopEnds = stop == null ? Mono.NEVER : stop.wake(node.mono());
+        return nextRound.isAfter(node.mono()) ? nextRound.min(stopEnds) : stopEnds;
     }
 
     /** Leaves if a stop has been requested and is over. */
@@ -67,38 +69,53 @@ final class CleanStop {
         }
 
         stop.trackProgress(node.mono(), node.witnesses.unconfirmedCount());
-        if (stop.isOver(node.mono(), awaiting())) {
+        if (stop.isOver(node.mono(), hasUnsentEntries())) {
             leave();
         }
     }
 
-    /** Records a new entry without a witness. */
-    void onNewEntry() {
+    /** Records a new entry from a version 0 node. */
+    void onLegacyWrite() {
         if (stop != null) {
-            stop.onNewEntry(node.mono());
+            stop.onLegacyWrite(node.mono());
         }
     }
 
-    private Awaiting awaiting() {
-        if (hasUnsentEntries()) {
-            return Awaiting.HANDOFF;
-        }
+    /** Begins to wait for those of this node's own entries that have no witness now. */
+    Flush beginFlush() {
+        node.witnesses.review(node.members);
+        List<Entry> own = node.witnesses
+                .unconfirmed(Doubt.values())
+                .filter(entry -> entry.sourceNode().equals(node.config.nodeId()))
+                .toList();
+        return node.flushes.begin(own, node.mono());
+    }
 
-        boolean mayBeConfirmed = mayLoseWrites() && node.members.hasStayingLiveMember();
-        return mayBeConfirmed ? Awaiting.CONFIRMATION : Awaiting.NOTHING;
+    /** Keeps rounds going for as long as a running node has an overdue flush. */
+    void updateFlushRounds() {
+        if (node.mono().isBefore(node.flushes.overdue()) || !(node.shutdown instanceof Shutdown.Running)) {
+            node.flushRounds = null;
+        } else if (node.flushRounds == null) {
+            node.flushRounds = newHandoff();
+        }
+    }
+
+    /** The first round waits until it may probe a peer (MGP1-DIS-005). A job has only just probed all of them. */
+    private Handoff newHandoff() {
+        return new Handoff(node.config.halfInterval(), node.probes.nextAllowed(node.mono()));
     }
 
     /** Begins the handoff (MGP1-REC-010). */
     void confirmEntries() {
         if (node.shutdown instanceof Shutdown.Running) {
-            node.shutdown = new Shutdown.HandingOff(new Handoff(node.config.halfInterval()));
+            node.shutdown = new Shutdown.HandingOff(newHandoff());
         }
         node.handoff().ifPresent(handoff -> handoff.setRoundsNeeded(node.pendingWrites.roundsNeeded()));
     }
 
     private boolean needsRound() {
-        return node.shutdown instanceof Shutdown.HandingOff(Handoff handoff)
-                && (handoff.isRunning() || awaitsWitness());
+        Handoff handoff = node.handoff().orElse(null);
+        return handoff != null && (handoff.isRunning() || awaitsWitness());
     }
 
     /** Returns whether a staying member has yet to confirm an entry. It may never do so, so a stop can give up. */
@@ -109,7 +126,8 @@ final class CleanStop {
 
     /** Queues the pending writes for a broadcast, if a round is due. */
     void beginHandoffRound() {
-        if (!(node.shutdown instanceof Shutdown.HandingOff(Handoff handoff))) {
+        Handoff handoff = node.handoff().orElse(null);
+        if (handoff == null) {
             return;
         }
 
@@ -118,7 +136,7 @@ final class CleanStop {
             return;
         }
 
-        if (handoff.isRoundDue(node.mono())) {
+        if (node.mono().hasReached(handoff.nextRound())) {
             handoff.beginRound();
             for (Entry entry : entriesToRepeat(handoff)) {
                 if (entry.equals(node.store.get(entry.key()))) {
@@ -146,10 +164,8 @@ final class CleanStop {
 
     /** Probes members once a round's broadcast is out. Their answers acknowledge the round. */
     void endHandoffRound() {
-        if (!(node.shutdown instanceof Shutdown.HandingOff(Handoff handoff))) {
-            return;
-        }
-        if (ticker.isBroadcastScheduled() || node.members.isAlone()) {
+        Handoff handoff = node.handoff().orElse(null);
+        if (handoff == null || ticker.isBroadcastScheduled() || node.members.isAlone()) {
             return;
         }
 
@@ -170,7 +186,8 @@ final class CleanStop {
     void onAnswer(Message answer, Mono probeSent) {
         node.pendingWrites.acknowledge(probeSent);
         node.witnesses.onAnswer(answer, node.horizon());
-        if (!(node.shutdown instanceof Shutdown.HandingOff(Handoff handoff))) {
+        Handoff handoff = node.handoff().orElse(null);
+        if (handoff == null) {
             return;
         }
 
@@ -202,7 +219,7 @@ final class CleanStop {
 
         // Peers ignore the entries of a node that is still joining.
         return node.hasSeeds
-                && node.probes.isJoining(node.mono())
+                && !node.probes.hasJoined()
                 && node.broadcast.hasRecent(node.mono())
                 && !node.members.haveAllDeparted();
     }

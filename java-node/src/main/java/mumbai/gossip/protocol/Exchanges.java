@@ -3,6 +3,7 @@ package mumbai.gossip.protocol;
 import java.util.List;
 import mumbai.gossip.protocol.Sync.Partner;
 import mumbai.gossip.protocol.Sync.Progress;
+import mumbai.gossip.protocol.Witnesses.Doubt;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Body;
@@ -33,6 +34,25 @@ final class Exchanges {
         } else if (now.hasReached(loading.seedsUntil()) || !node.probes.isSeedMissing()) {
             node.sync.tick(Partner.OLDEST, now);
         }
+    }
+
+    /** Ends the wait for missed deletions once no restored entry is in doubt, or peers have stopped asking. */
+    void reviewLongAbsence() {
+        LongAbsence absence = node.longAbsence;
+        if (absence == null) {
+            return;
+        }
+
+        Mono now = node.mono();
+        long orphans = node.witnesses.unconfirmed(Doubt.ORPHANED, Doubt.MISSING).count();
+        boolean hasProgressed = orphans < absence.orphans();
+        if (hasProgressed) {
+            node.onLoadProgress();
+        }
+
+        Mono lastProgress = hasProgressed || !node.isSynchronized() ? now : absence.lastProgress();
+        boolean isOver = orphans == 0 || now.since(lastProgress) >= Sync.longestExchange(node.config);
+        node.longAbsence = isOver ? null : new LongAbsence(orphans, lastProgress);
     }
 
     /** Schedules an exchange when the store turns out to hold future-dated entries. */
@@ -87,6 +107,7 @@ final class Exchanges {
             return;
         }
 
+        node.onLoadProgress();
         if (hasChanges) {
             node.reachability.progressed(node.mono());
         }

@@ -3,7 +3,7 @@ package mumbai.gossip.protocol;
 import java.util.HashSet;
 import java.util.Set;
 
-/** The rounds before leaving. Each broadcasts the pending writes, then probes (MGP1-REC-010). */
+/** The rounds of a stop or a flush. Each broadcasts the pending writes, then probes (MGP1-REC-010). */
 final class Handoff {
     private final long pause;
     /** When the probes of the unanswered rounds were sent. */
@@ -11,7 +11,7 @@ final class Handoff {
     /** How many rounds members have yet to answer. */
     private int roundsNeeded;
 
-    private Round round = new Round.Due(Mono.ALWAYS);
+    private Round round;
 
     private sealed interface Round {
         record Due(Mono at) implements Round {}
@@ -20,8 +20,9 @@ final class Handoff {
     }
 
     /** {@code pause} is the time between two rounds. */
-    Handoff(long pause) {
+    Handoff(long pause, Mono firstRound) {
         this.pause = pause;
+        this.round = new Round.Due(firstRound);
     }
 
     void setRoundsNeeded(int rounds) {
@@ -33,8 +34,9 @@ final class Handoff {
         return roundsNeeded > 0;
     }
 
-    boolean isRoundDue(Mono now) {
-        return round instanceof Round.Due(Mono at) && now.hasReached(at);
+    /** Returns the earliest time of the next round, unless a round is under way. */
+    Mono nextRound() {
+        return round instanceof Round.Due(Mono at) ? at : Mono.NEVER;
     }
 
     /** Begins the round that is due. The caller then broadcasts the pending writes. */

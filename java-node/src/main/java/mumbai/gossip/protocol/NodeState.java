@@ -7,6 +7,7 @@ import java.util.Map;
 import java.util.Optional;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.wire.Entry;
+import org.jspecify.annotations.Nullable;
 
 /**
  * STATE of chapter 1, plus the state of the later chapters. The parts of a {@link Machine} share it.
@@ -36,12 +37,23 @@ final class NodeState {
     final Replies replies;
     final PendingWrites pendingWrites = new PendingWrites();
     final Witnesses witnesses;
+    final Flushes flushes;
+    final BlindWrites blindWrites;
 
     final Sync sync;
     final Sender sender;
 
     Bootstrap bootstrap;
+    @Nullable
+    LongAbsence longAbsence;
+    /** Any thread may read it. */
+    volatile LoadWait loadWait;
+
     Shutdown shutdown = new Shutdown.Running();
+    /** The rounds of a running node, while a flush is overdue. */
+    @Nullable
+    Handoff flushRounds;
+
     ClockRepair clockRepair = ClockRepair.IDLE;
     /** Whether the node has seeds, or may still get some. */
     boolean hasSeeds = true;
@@ -68,7 +80,9 @@ final class NodeState {
 
         this.visible = new VisibleEntries(leases.visibleFrom(), events::add, seen);
         this.store = new Store(config, counters, visible, this::entryRemoved);
-        this.witnesses = new Witnesses(store, () -> members.seniors(mono()));
+        this.flushes = new Flushes(config.quarterInterval());
+        this.blindWrites = new BlindWrites(config.keyring() != null);
+        this.witnesses = new Witnesses(store, flushes, () -> members.seniors(mono()));
         this.broadcast = new Broadcast(config);
         this.replies = new Replies(config);
         this.sync = new Sync(config, store, members, outbox, witnesses::onRequest);
@@ -76,12 +90,14 @@ final class NodeState {
         Mono seedsUntil = start.mono().plus(config.halfInterval());
         Mono aloneAfter = start.mono().plus(remembersMembers ? config.get(Parameter.FAILURE_TIMEOUT) : 0);
         this.bootstrap = new Bootstrap.Loading(seedsUntil, aloneAfter);
+        this.loadWait = LoadWait.begin(start.mono());
         setClocks(start);
     }
 
     private void entryRemoved(Entry entry) {
         witnesses.forget(entry.key());
-        if (shutdown instanceof Shutdown.HandingOff && !entry.sourceNode().equals(config.nodeId())) {
+        blindWrites.forget(entry.key());
+        if (handoff().isPresent() && !entry.sourceNode().equals(config.nodeId())) {
             // A round must not bring back another writer's evicted tombstone (MGP1-REC-003).
             broadcast.discard(entry.key());
         }
@@ -128,6 +144,11 @@ final class NodeState {
             bootstrap = new Bootstrap.Discovering(mono(), mono(), /* oldestDonor= */ null, /* needsExchange= */ false);
             events.add(new Event.Synchronized());
         }
+    }
+
+    @SuppressWarnings("NonAtomicVolatileUpdate") // Only one thread writes it at a time.
+    void onLoadProgress() {
+        loadWait = loadWait.afterProgress(mono());
     }
 
     /** Records a sign that the member list was incomplete until now. */
@@ -183,7 +204,8 @@ final class NodeState {
         int liveMembers = members.live().size();
         boolean hasFoundMembers =
                 discovering.isDone(gossipInterval(), liveMembers, probes.hasJoined(), this::isComplete, mono());
-        if (hasFoundMembers && !awaitsEntries(discovering)) {
+        boolean awaitsDeletions = longAbsence != null && !members.isAlone();
+        if (hasFoundMembers && !awaitsDeletions && !awaitsEntries(discovering)) {
             bootstrap = new Bootstrap.Ready(discovering.since());
         }
     }
@@ -192,9 +214,9 @@ final class NodeState {
         return !probes.hasCandidates() && !visible.hasHiddenRegistrations();
     }
 
-    /** Returns the handoff, while the node is shutting down. */
+    /** Returns the handoff, while the node is shutting down or a flush is overdue. */
     Optional<Handoff> handoff() {
-        return shutdown instanceof Shutdown.HandingOff(Handoff handoff) ? Optional.of(handoff) : Optional.empty();
+        return shutdown instanceof Shutdown.HandingOff(Handoff handoff) ? Optional.of(handoff) : Optional.ofNullable(flushRounds);
     }
 
     boolean hasLeft() {

@@ -8,6 +8,7 @@ import java.util.Optional;
 import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 import java.util.function.Predicate;
+import java.util.stream.Stream;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.wire.Address;
 import mumbai.gossip.wire.Message;
@@ -45,7 +46,8 @@ final class Probes {
     /** Addresses and hosts with the time of their last probe, oldest first. */
     private final Map<String, Mono> lastProbe = new LinkedHashMap<>();
 
-    private Join join = new Join.Probing();
+    /** Whether a peer has answered with heartbeats, which it only sends to members (MGP1-LIV-014). */
+    private boolean hasJoined;
 
     /** {@code sender} sends a probe to an address (first argument) with a ping id (second). */
     Probes(
@@ -71,7 +73,7 @@ final class Probes {
                 seeds.put(address, Mono.NEVER);
             } else if (!seeds.containsKey(address)) {
                 seeds.put(address, answerDue);
-                join = new Join.Probing();
+                hasJoined = false;
                 probe(address, now);
             }
         }
@@ -105,23 +107,22 @@ final class Probes {
     }
 
     /** Records an answer. Its sender is no longer a candidate, and is never reported as a silent seed. */
-    void answered(Message answer, Mono now) {
+    void answered(Message answer) {
         candidates.remove(answer.address());
         seeds.replace(answer.address(), Mono.NEVER);
-        if (join instanceof Join.Probing && answer.body().heartbeats() != null) {
-            join = new Join.Accepted(now);
+        if (answer.body().heartbeats() != null) {
+            hasJoined = true;
         }
     }
 
-    /**
-     * Returns whether peers may still be ignoring this node's entries. They do so until they have
-     * accepted the node. Its next GOSSIP then repeats the entries.
-     */
-    boolean isJoining(Mono now) {
-        return switch (join) {
-            case Join.Probing _ -> true;
-            case Join.Accepted(Mono since) -> now.since(since) < 2 * config.get(Parameter.GOSSIP_INTERVAL);
-        };
+    /** Returns the earliest time at which a live member may be probed, or a seed if there is none. */
+    Mono nextAllowed(Mono now) {
+        Stream<String> peers = members.isAlone()
+                ? seeds.keySet().stream()
+                : members.live().stream().map(member -> member.address);
+        return peers.map(peer -> isPaused(peer, now) ? lastProbe.get(peer).plus(config.halfInterval()) : now)
+                .reduce(Mono::min)
+                .orElse(now);
     }
 
     /** Probes silent and unverified members (MGP1-LIV-012), seeds (MGP1-LIV-014) and candidates. */
@@ -134,7 +135,7 @@ final class Probes {
         }
         members.earlyProbeTarget(now.mono()).ifPresent(member -> probe(member.address, now));
 
-        if (join instanceof Join.Probing) {
+        if (!hasJoined) {
             seeds.keySet().forEach(seed -> probe(seed, now));
         }
         reportSilentSeeds(now.mono());
@@ -153,7 +154,7 @@ final class Probes {
 
     /** Returns whether a peer has accepted this node as a member. */
     boolean hasJoined() {
-        return join instanceof Join.Accepted;
+        return hasJoined;
     }
 
     /** Returns whether any candidate has yet to answer. */
@@ -192,11 +193,9 @@ final class Probes {
         }
     }
 
-    void probeNextMember(Clocks now) {
-        Member next = members.nextInTurn();
-        if (next != null) {
-            send(next.address, now);
-        }
+    /** Sends the periodic GOSSIP, to which MGP1-DIS-005 does not apply. */
+    void gossipWith(Member member, Clocks now) {
+        send(member.address, now);
     }
 
     /** Probes an address, unless its node speaks version 0 (MGP1-LEG-006). */

@@ -2,16 +2,13 @@ package mumbai.gossip.protocol;
 
 /**
  * The policy of a clean stop: when the node leaves. {@code rust-node/proto/src/protocol/stop.rs}
- * states the rules for all three nodes. This class has no rule for local writes, because the library
- * refuses them during a stop.
+ * states the rules for all three nodes.
  *
  * <p>A stop that lasts longer than five seconds is in <em>overtime</em>. The node then waits for confirmations only
  * while they keep arriving, and <em>gives up</em> otherwise. It never waits beyond its deadline. A stop that
  * <em>needs progress</em> ends as soon as the node gives up, even if the handoff is unfinished.
  */
 final class Stop {
-    /** The wait for confirmations that are still in flight when the handoff ends in overtime, in milliseconds. */
-    private static final long GRACE = 250;
     /** The five seconds of MGP1-REC-002. After that time, a longer stop is in overtime. */
     static final long OVERTIME_AFTER = 5_000;
     /** How long the node waits after a confirmation for the next. A busy peer can be ten seconds behind. */
@@ -23,23 +20,12 @@ final class Stop {
     private Mono givesUp;
     /** The number of unconfirmed entries at the last call of {@link #trackProgress}. */
     private int unconfirmed;
-    /** Whether an entry without a witness has arrived in overtime. */
+    /** Whether a version 0 node has written in overtime, so that confirmations may never end. */
     private boolean hasSteadyWriter;
     /** Whether only confirmations keep the node in overtime. */
     private boolean needsProgress;
     /** The node leaves by then, whatever it is waiting for. */
     private Mono deadline = Mono.NEVER;
-    /** When the {@link #GRACE} ends, once it has begun. */
-    private Mono graceEnd = Mono.NEVER;
-
-    /** What a stopping node is waiting for. */
-    enum Awaiting {
-        /** Entries have yet to be sent or acknowledged. */
-        HANDOFF,
-        /** The handoff is over, but a live member may be about to confirm a write. */
-        CONFIRMATION,
-        NOTHING
-    }
 
     Stop(Mono now) {
         overtime = now.plus(OVERTIME_AFTER);
@@ -48,15 +34,14 @@ final class Stop {
 
     /** Extends the wait if the number of unconfirmed entries has fallen. */
     void trackProgress(Mono now, int stillUnconfirmed) {
-        if (stillUnconfirmed < unconfirmed && !hasSteadyWriter) {
+        if (stillUnconfirmed < unconfirmed) {
             givesUp = now.plus(PATIENCE);
-            graceEnd = Mono.NEVER;
         }
         unconfirmed = stillUnconfirmed;
     }
 
-    /** Records a new entry without a witness. In overtime, it shows that confirmations may never end. */
-    void onNewEntry(Mono now) {
+    /** Records a new entry from a version 0 node, which cannot be its witness. */
+    void onLegacyWrite(Mono now) {
         hasSteadyWriter = now.hasReached(overtime);
     }
 
@@ -75,25 +60,15 @@ final class Stop {
     }
 
     /** Decides whether the node leaves now. */
-    boolean isOver(Mono now, Awaiting awaiting) {
-        if (now.hasReached(deadline) || (needsProgress && hasGivenUp(now))) {
-            return true;
-        }
-
-        return switch (awaiting) {
-            // The writes of peers can keep the queue from ever being empty.
-            case HANDOFF -> now.hasReached(overtime) && unconfirmed == 0;
-            case CONFIRMATION -> {
-                graceEnd = graceEnd.min(now.plus(GRACE));
-                yield now.hasReached(graceEnd);
-            }
-            case NOTHING -> true;
-        };
+    boolean isOver(Mono now, boolean hasUnsentEntries) {
+        boolean isOutOfTime = now.hasReached(deadline) || (needsProgress && hasGivenUp(now));
+        // The writes of peers can keep the queue from ever being empty.
+        boolean isConfirmedInOvertime = now.hasReached(overtime) && unconfirmed == 0;
+        return !hasUnsentEntries || isOutOfTime || isConfirmedInOvertime;
     }
 
     /** Returns the next time at which {@link #isOver} can change without any input. */
     Mono wake(Mono now) {
-        Mono wake = hasGivenUp(now) ? deadline : givesUp.min(deadline);
-        return now.isBefore(graceEnd) ? graceEnd.min(wake) : wake;
+        return hasGivenUp(now) ? deadline : givesUp.min(deadline);
     }
 }

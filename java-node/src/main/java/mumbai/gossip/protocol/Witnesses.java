@@ -8,6 +8,8 @@ import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
+import java.util.SequencedMap;
 import java.util.Set;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
@@ -43,9 +45,12 @@ final class Witnesses {
     private static final int MAX_HOLDERS = 4;
     /** The number of addresses whose first request is remembered. All further addresses share the last one's epoch. */
     private static final int MAX_FIRST_REQUESTS = 4_096;
+    /** The number of probes whose entries are remembered. An answer to an older probe is most likely lost. */
+    private static final int MAX_CARRIED = 256;
 
     private final Store store;
-    private final Supplier<Set<String>> seniors;
+    private final Flushes flushes;
+    private final Supplier<Optional<Set<String>>> seniors;
     private final UnsharedWrites unshared = new UnsharedWrites();
     private final Map<Peer, Witness> peers = new LinkedHashMap<>();
     /** The epoch that the first request to each address ended. It outlasts the member, as a delayed request can. */
@@ -54,7 +59,7 @@ final class Witnesses {
     private final Map<String, Tracked> trackedByKey = new HashMap<>();
     private final Map<String, Unconfirmed> unconfirmed = new LinkedHashMap<>();
     /** The entries in the probes of the handoff, by ping id. */
-    private final Map<String, List<Entry>> carried = new HashMap<>();
+    private final SequencedMap<String, List<Entry>> carried = new LinkedHashMap<>();
 
     /** Why an entry is unconfirmed. */
     enum Doubt {
@@ -116,9 +121,10 @@ final class Witnesses {
         }
     }
 
-    /** {@code seniors} returns the addresses that alone can confirm local writes, or none if any member can. */
-    Witnesses(Store store, Supplier<Set<String>> seniors) {
+    /** {@code seniors} returns the addresses that alone can confirm local writes, or nothing if any member can. */
+    Witnesses(Store store, Flushes flushes, Supplier<Optional<Set<String>>> seniors) {
         this.store = store;
+        this.flushes = flushes;
         this.seniors = seniors;
     }
 
@@ -259,6 +265,9 @@ final class Witnesses {
 
     void probed(String pingId, List<Entry> entries) {
         carried.put(pingId, entries);
+        if (carried.size() > MAX_CARRIED) {
+            carried.pollFirstEntry();
+        }
     }
 
     /**
@@ -414,10 +423,13 @@ final class Witnesses {
         return below;
     }
 
-    /** Records a witness of an entry, if the store holds that version. */
+    /** Records that a peer holds an entry, which this node may have replaced since. */
     private void confirm(Entry entry, Witness peer) {
         if (isHeld(entry)) {
             addHolder(entry.key(), peer);
+        }
+        if (!peer.isJunior) {
+            flushes.onShown(entry);
         }
     }
 
@@ -432,8 +444,12 @@ final class Witnesses {
             System.arraycopy(tracked.holders(), 0, tracked.holders(), 1, MAX_HOLDERS - 1);
             tracked.holders()[0] = peer;
         }
-        unconfirmed.remove(key);
+
         unshared.remove(key);
+        Unconfirmed confirmed = unconfirmed.remove(key);
+        if (confirmed != null) {
+            flushes.onShown(confirmed.entry());
+        }
     }
 
     private boolean isAwaitedWrite(String key) {
@@ -451,8 +467,8 @@ final class Witnesses {
         Witness peer = peers.computeIfAbsent(new Peer(message.address(), message.updated()), _ -> new Witness());
         peer.latest = Math.max(peer.latest, message.timestamp());
 
-        Set<String> confirming = unconfirmed.isEmpty() ? Set.of() : seniors.get();
-        peer.isJunior = !confirming.isEmpty() && !confirming.contains(message.address());
+        Optional<Set<String>> confirming = unconfirmed.isEmpty() ? Optional.empty() : seniors.get();
+        peer.isJunior = confirming.isPresent() && !confirming.get().contains(message.address());
         return peer;
     }
 

@@ -1,7 +1,11 @@
 package mumbai.gossip.adapter;
 
+import java.util.Collections;
 import java.util.List;
+import java.util.Map;
+import java.util.WeakHashMap;
 import mumbai.gossip.protocol.Event;
+import mumbai.gossip.protocol.Flush;
 import mumbai.gossip.protocol.Machine;
 import mumbai.gossip.protocol.Status;
 import mumbai.gossip.wire.Entry;
@@ -12,13 +16,35 @@ import tools.jackson.databind.node.ObjectNode;
 
 /** The private capability of the reference adapters (conformance/cluster-tests/README.md). The suite never uses it. */
 final class PrivateOps {
+    /** The flush that each machine has begun last. */
+    private static final Map<Machine, Flush> FLUSHES = Collections.synchronizedMap(new WeakHashMap<>());
+
     private PrivateOps() {}
+
+    static void beginFlush(Machine machine, Request request) throws AdapterException {
+        FLUSHES.put(machine, machine.beginFlush(request.now()));
+    }
+
+    static ObjectNode endFlush(Machine machine) {
+        ObjectNode json = JsonNodeFactory.instance.objectNode();
+        machine.endFlush(FLUSHES.remove(machine)).forEach(json.putArray("unconfirmed")::add);
+        return json;
+    }
+
+    static ObjectNode takeStored(Machine machine) {
+        ObjectNode json = JsonNodeFactory.instance.objectNode();
+        machine.takeStored().stream().map(Entry::key).forEach(json.putArray("keys")::add);
+        return json;
+    }
 
     static ObjectNode status(Machine machine) {
         Status status = machine.status();
         ObjectNode json = JsonNodeFactory.instance.objectNode();
         json.put("synchronized", status.isSynchronized());
         json.put("loaded", machine.isLoaded());
+        json.put("readsWaitUntil", machine.readsWaitUntil());
+        json.put("flushed", FLUSHES.containsKey(machine) && FLUSHES.get(machine).isDone());
+        json.put("acceptsWrites", machine.acceptsWrites());
         json.put("left", machine.hasLeft());
         json.put("confirmed", machine.hasLeft() && machine.areEntriesConfirmed());
         machine.lostWrites().forEach(json.putArray("lostWrites")::add);

@@ -56,6 +56,6 @@ class StopTest {
         assertTrue(stop.hasGivenUp(new Mono(19_000)));
 
         stop.trackProgress(new Mono(9_000), 0);
-        assertTrue(stop.isOver(new Mono(9_000), Stop.Awaiting.HANDOFF));
+        assertTrue(stop.isOver(new Mono(9_000), /* hasUnsentEntries= */ true));
     }
 }
