@@ -24,6 +24,8 @@ from mumbai_gossip.events import EntryChanged, Event, MemberChanged, SeedsSilent
 from mumbai_gossip.parameters import ConfigError, Parameters, wire_name
 lazy from mumbai_gossip._wire.sealed import Keyring
 
+# What Linux grants a real node, so that broadcasts grow in virtual time too.
+_RECEIVE_BUFFER = 2 << 20
 PROFILES = ("core", "membership", "anti-entropy", "legacy", "sealed", "recovery", "networks", "leases", "archive")
 
 _FIELD = {wire_name(name): name for name in Parameters._fields}
@@ -94,6 +96,7 @@ class Adapter:
             raise RequestError("bad-request", f"there is a node {handle} already")
 
         machine = Machine(self.configure(config), now, Random(_member(config, "randomSeed", int)), _restore(config))
+        machine.set_receive_buffer(_RECEIVE_BUFFER)
         self._machines[handle] = machine
         return self.effects(machine)
 

@@ -514,14 +514,16 @@ class Members:
         self._random.shuffle(self._unvisited)
         return self._unvisited.pop() if self._unvisited else None
 
-    def broadcast_targets(self) -> list[str]:
-        """Returns two neighbors on each side in the order of (id, address), and `fanout` random members.
-
-        There must be a live member.
-        """
+    def neighbors(self) -> list[str]:
+        """Returns two members on each side in the order of (id, address). There must be a live member."""
         ring = self._indexed().ring
         here = bisect(ring, (self._me.node_id, self._me.address))
-        neighbours = dict.fromkeys(ring[(here + step) % len(ring)][1] for step in (-2, -1, 0, 1))
+        return list(dict.fromkeys(ring[(here + step) % len(ring)][1] for step in (-2, -1, 0, 1)))
+
+    def broadcast_targets(self) -> list[str]:
+        """Returns the neighbors, and `fanout` random members. There must be a live member."""
+        neighbours = self.neighbors()
+        ring = self._indexed().ring
         others = [address for _, address in ring if address not in neighbours]
         return [*neighbours, *self._random.sample(others, min(self._me.parameters.fanout, len(others)))]
 

@@ -191,6 +191,9 @@ struct SavedEntry {
     registered: bool,
 }
 
+/// What Linux grants a real node, so that broadcasts grow in virtual time too.
+const RECEIVE_BUFFER: usize = 2 << 20;
+
 /// The code and the message of an error answer.
 type Refusal = (&'static str, String);
 
@@ -285,6 +288,7 @@ impl RustInProcess {
         let saved = config.saved.as_deref().map(restore).transpose()?;
         let mut machine = Machine::restart(config.build()?, now, config.random_seed, saved)
             .map_err(bad_request)?;
+        machine.set_receive_buffer(RECEIVE_BUFFER);
         if config.lease > 0 {
             machine.inherit_registrations(config.lease);
         }
