@@ -93,11 +93,68 @@ fn the_snapshot_has_a_tombstone_that_came_and_expired_since_the_last_snapshot(li
 }
 
 #[scenario(rust, java, python)]
-fn the_tombstone_of_a_registration_is_not_archived(lineup: Lineup) {
+fn the_tombstone_of_a_registration_is_archived(lineup: Lineup) {
     let mut net = lineup.cluster_with(1, forgetful());
     net.register(0, "service", 1);
     delete_and_expire(&mut net, "service");
-    assert_eq!(saved_keys(&net), [""; 0]);
+    assert_eq!(saved_keys(&net), ["service"]);
+}
+
+#[scenario]
+fn a_tombstone_that_expired_under_a_fast_clock_does_not_delete_a_later_write(lineup: Lineup) {
+    let mut net = lineup.cluster_with(1, forgetful());
+    net.set_clock(0, HOUR);
+    net.set(0, "lock", "old");
+    delete_and_expire(&mut net, "lock");
+
+    net.set_clock(0, 0);
+    net.join(1);
+    net.run(2_000);
+    net.set(1, "lock", "new");
+    net.run(1_000);
+    assert!(net.all_read("lock", "new"));
+}
+
+#[scenario]
+fn after_a_long_absence_a_node_is_ready_only_without_the_deleted_keys(lineup: Lineup) {
+    let mut net = after_missed_deletion(lineup);
+    net.call_privately(1, json!({"call": "expectDeletions"}));
+    net.until(15_000, |net| net[1].is_loaded());
+    assert_eq!(net[1].keys(""), ["live"]);
+}
+
+#[scenario]
+fn after_a_long_absence_a_node_is_ready_once_no_peer_answers_or_asks(lineup: Lineup) {
+    type Situation = (fn(&mut Network), std::ops::Range<u64>);
+    let never_asks = |net: &mut Network| {
+        net.omits = Some(|message| message.address == host(0) && message.data.digests.is_some());
+    };
+    let situations: [Situation; 2] =
+        [(|net| drop(net.kill(0)), 6_000..7_000), (never_asks, 100_000..103_000)];
+
+    for (prepare, wait) in situations {
+        let mut net = after_missed_deletion(lineup);
+        net.call_privately(1, json!({"call": "expectDeletions"}));
+        prepare(&mut net);
+        net.run(wait.start - 100);
+        assert!(!net[1].is_loaded());
+        net.until(wait.end - wait.start, |net| net[1].is_loaded());
+    }
+}
+
+#[scenario]
+fn the_journal_gets_each_entry_that_changes_the_snapshot(lineup: Lineup) {
+    let mut net = after_missed_deletion(lineup);
+    assert_eq!(net[1].take_stored(), [""; 0]);
+    net.until(15_000, |net| !net[1].has("gone"));
+
+    net.set(0, "received", 1);
+    net.run(100);
+    net.set(1, "written", 1);
+    net.delete(1, "received");
+    net.register(1, "service", 1);
+    net.register(1, "live", 1);
+    assert_eq!(net[1].take_stored(), ["gone", "received", "written", "received", "live"]);
 }
 
 #[scenario(rust, java, python)]

@@ -115,3 +115,45 @@ fn copies_of_a_probe_cause_recent_entries_only_once_per_half_interval(lineup: Li
     }
     assert!(old.iter().all(|copy| replay(&mut net, copy) <= 1), "no other copy causes entries");
 }
+
+/// Node 1 has been a member for a while, and node 0 has written the key `k`.
+fn with_old_value(lineup: Lineup) -> Network {
+    let mut net = lineup.cluster_with(2, encrypted());
+    net.set(0, "k", "old");
+    net.set(0, "deleted", "old");
+    net.run(1_000);
+    net
+}
+
+#[scenario]
+fn writes_with_a_wrong_clock_are_dated_again_when_the_clock_is_corrected(lineup: Lineup) {
+    let mut net = with_old_value(lineup);
+    net.set_clock(1, -TWO_DAYS);
+    net.run(1_000);
+    net.set(1, "k", "after a jump");
+    net.delete(1, "deleted");
+
+    // Setting the clock does not change when the writes were made.
+    let written = WALL + net.now;
+    net.run(1_000);
+    net.set_clock(1, 0);
+    net.until(5_000, |net| net.all_read("k", "after a jump") && !net[0].has("deleted"));
+    assert_eq!(net[0].entry("k").unwrap().timestamp, written);
+
+    net.set_clock(1, -HOUR);
+    net.join(1);
+    net.set(1, "k", "after a start");
+    net.run(1_000);
+    net.set_clock(1, 0);
+    net.until(5_000, |net| net.all_read("k", "after a start"));
+}
+
+#[scenario]
+fn writes_keep_their_dates_once_a_peer_has_agreed_with_the_clock(lineup: Lineup) {
+    let mut net = with_old_value(lineup);
+    let written = net[0].entry("k");
+    // To the node, a suspended host looks the same.
+    net.set_clock(0, HOUR);
+    net.run(1_000);
+    assert_eq!(net[0].entry("k"), written);
+}

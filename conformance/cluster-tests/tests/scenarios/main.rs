@@ -1,10 +1,13 @@
 //! What a cluster guarantees, in virtual time. `../../README.md` explains how to add a scenario.
 
 mod archive;
+mod bursts;
 mod encryption;
+mod flushes;
 mod forgery;
 mod large_cluster;
 mod leases;
+mod load_waits;
 mod losses;
 mod membership;
 mod readiness;

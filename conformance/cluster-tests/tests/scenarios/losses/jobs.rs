@@ -67,15 +67,13 @@ fn jobs_that_are_cut_off_from_the_agents_do_not_confirm_each_other(lineup: Lineu
 }
 
 #[scenario]
-fn jobs_become_a_cluster_of_their_own_once_they_have_removed_the_agents(lineup: Lineup) {
-    let stops = play(lineup, "2 jobs, cut off for 70 s", |world| {
+fn jobs_do_not_confirm_each_other_once_they_have_removed_the_agents(lineup: Lineup) {
+    assert_reported(lineup, "2 jobs, cut off for 70 s", |world| {
         let (_, jobs) = start(world, 2);
         world.cut_off_jobs();
         world.wait(70_000);
         write_and_stop(world, jobs, 1, 8)
     });
-    // This loss has no cure: the survivors of a crash look the same, and their stops must not fail.
-    assert!(stops.unreported > 0, "{stops:?}");
 }
 
 #[scenario]

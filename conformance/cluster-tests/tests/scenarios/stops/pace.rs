@@ -22,6 +22,8 @@ fn pace(net: &mut Network) -> usize {
 fn a_stop_slows_from_sixteen_datagrams_to_four_only_if_it_has_the_time(lineup: Lineup) {
     for (timeout, expected) in [(5_000, 4), (500, 16)] {
         let mut net = backlog(lineup, 800);
+        // Without echoes, a broadcast does not grow.
+        net.cut = |_, to| to == host(0);
         assert_eq!(pace(&mut net), 16);
 
         net.begin_stop(0, Some(timeout));

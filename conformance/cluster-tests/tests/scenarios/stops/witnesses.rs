@@ -25,6 +25,29 @@ fn a_stop_right_after_a_few_writes_is_quick_and_quiet(lineup: Lineup) {
 }
 
 #[scenario]
+fn a_job_accepts_no_write_during_its_stop_and_leaves_half_a_second_after_its_start(lineup: Lineup) {
+    let mut net = lineup.cluster_with(3, without_exchanges());
+    net.join(3);
+    net.run(300);
+    net.set(3, "k", 1);
+    assert!(net[3].status().accepts_writes);
+
+    begin_stop(&mut net, 3);
+    assert!(!net[3].status().accepts_writes);
+    let Stop { took, warns } = finish_stop(&mut net, 3);
+    assert!(took <= 250 && !warns, "{took} ms");
+}
+
+#[scenario]
+fn a_stop_repeats_a_confirmed_write_because_its_witness_may_have_restarted(lineup: Lineup) {
+    let mut net = lineup.cluster(2);
+    net.set(0, "k", 1);
+    net.run(200);
+    net.start(1, seeds([]));
+    stop_cleanly(&mut net);
+}
+
+#[scenario]
 fn a_stop_among_core_peers_is_quick_and_quiet(lineup: Lineup) {
     for (writes, is_restored) in [(3, false), (600, false), (600, true)] {
         let mut net = lineup.cluster(3);

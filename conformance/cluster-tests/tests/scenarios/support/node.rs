@@ -89,6 +89,10 @@ pub struct Refusal {
 pub struct Status {
     synchronized: bool,
     loaded: bool,
+    pub reads_wait_until: u64,
+    /// Whether the last flush has nothing left to wait for.
+    pub flushed: bool,
+    pub accepts_writes: bool,
     left: bool,
     /// Whether the node has left with all entries confirmed.
     pub confirmed: bool,
@@ -231,6 +235,21 @@ impl Node {
     pub fn inherit_writes(&mut self, now: Now, previous: &Self) {
         let previous = json!({"node": previous.handle});
         self.step(now, json!({"op": "private", "call": "inherit", "previous": previous}));
+    }
+
+    /// Ends the last flush, and returns its unconfirmed keys.
+    pub fn end_flush(&self) -> Vec<String> {
+        self.list("endFlush", "unconfirmed")
+    }
+
+    /// The keys that a journal would have got since the last call.
+    pub fn take_stored(&self) -> Vec<String> {
+        self.list("takeStored", "keys")
+    }
+
+    fn list(&self, call: &str, field: &str) -> Vec<String> {
+        let mut response: Value = self.query(json!({"op": "private", "call": call}));
+        Deserialize::deserialize(response[field].take()).unwrap()
     }
 
     pub fn status(&self) -> &Status {

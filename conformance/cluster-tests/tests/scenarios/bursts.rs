@@ -1,0 +1,40 @@
+//! How fast a burst of writes spreads. The nodes are encrypted, so that each write takes a datagram.
+
+use crate::support::*;
+
+/// The datagrams that a node may always send in 100 ms.
+const LEAST_PACE: usize = 160;
+
+/// Node 0 has begun to broadcast a burst, and has had time to adapt to its neighbors.
+fn bursting(lineup: Lineup, prepare: fn(&mut Network)) -> Network {
+    let mut net = lineup.cluster_with(3, encrypted().and(without_exchanges()));
+    net.latency = 1..=1;
+    prepare(&mut net);
+    net.write(0, "k", 1_200, 500);
+    net.run(20);
+    net
+}
+
+/// Runs for 100 ms, and returns how many datagrams node 0 broadcasts to node 1.
+fn pace(net: &mut Network) -> usize {
+    let sent = net.record(100);
+    let to_peer = sent.iter().filter(|sent| (sent.from, sent.to) == (host(0), host(1)));
+    to_peer.filter(|sent| is_broadcast(&net.decode(&sent.bytes))).count()
+}
+
+#[scenario]
+fn a_burst_speeds_up_while_all_neighbors_relay_it(lineup: Lineup) {
+    let mut net = bursting(lineup, |_| {});
+    assert!(pace(&mut net) > 4 * LEAST_PACE);
+    net.until(100, |net| net.has_converged());
+}
+
+#[scenario]
+fn a_burst_keeps_the_least_pace_beside_a_slow_or_crashed_neighbor(lineup: Lineup) {
+    let troubles: [fn(&mut Network); 2] = [|net| net.slow_down(2, 2), |net| drop(net.kill(2))];
+    for trouble in troubles {
+        let mut net = bursting(lineup, trouble);
+        // The recent entries that follow a probe or an answer can add a few datagrams.
+        assert!((LEAST_PACE..LEAST_PACE + 10).contains(&pace(&mut net)));
+    }
+}

@@ -1,0 +1,132 @@
+//! A flush succeeds only once a peer holds the node's earlier writes. Node 0 is the node that flushes.
+
+use crate::support::*;
+
+const TIMEOUT: u64 = 5_000;
+
+/// Flushes, and calls `meanwhile` every two milliseconds. Returns the time that the flush took, or
+/// the unconfirmed keys.
+fn flush_while(net: &mut Network, meanwhile: impl Fn(&mut Network)) -> Result<u64, Vec<String>> {
+    let began = net.now;
+    net.call_privately(0, json!({"call": "flush"}));
+    while !net[0].status().flushed && net.now - began < TIMEOUT {
+        meanwhile(net);
+        net.run(2);
+    }
+
+    let unconfirmed = net[0].end_flush();
+    if unconfirmed.is_empty() { Ok(net.now - began) } else { Err(unconfirmed) }
+}
+
+fn flush(net: &mut Network) -> Result<u64, Vec<String>> {
+    flush_while(net, |_| {})
+}
+
+fn rewrite_key(net: &mut Network) {
+    net.set(0, "k", net.now);
+}
+
+#[scenario]
+fn a_flush_takes_one_round_trip_and_no_time_without_writes(lineup: Lineup) {
+    let mut net = lineup.cluster_with(3, encrypted());
+    net.set(0, "k", 1);
+    assert!((1..=30).contains(&flush(&mut net).unwrap()));
+    assert_eq!(flush(&mut net), Ok(0));
+
+    net.delete(0, "k");
+    assert!((1..=40).contains(&flush(&mut net).unwrap()));
+}
+
+#[scenario]
+fn a_flush_without_a_peer_fails_and_the_node_keeps_delivering(lineup: Lineup) {
+    let mut net = lineup.cluster(1);
+    net.set(0, "b", 1);
+    net.set(0, "a", 1);
+    assert_eq!(flush(&mut net).unwrap_err(), ["a", "b"]);
+
+    net.join(1);
+    assert!(flush(&mut net).is_ok());
+    assert_eq!(net[1].keys(""), ["a", "b"]);
+}
+
+#[scenario]
+fn flushed_writes_survive_a_crash_despite_packet_loss(lineup: Lineup) {
+    for lineup in lineup.runs(lineup.affordable(10, 3)) {
+        let mut net = lineup.cluster_with(2, encrypted().and(without_exchanges()));
+        net.loss = 0.2;
+        net.write(0, "k", 10, 500);
+        // A failed flush may be repeated.
+        assert!(flush(&mut net).or_else(|_| flush(&mut net)).is_ok(), "{lineup:?}");
+
+        net.kill(0);
+        assert_eq!(net[1].keys("").len(), 10, "{lineup:?}");
+    }
+}
+
+#[scenario]
+fn a_flush_asks_a_peer_that_does_not_relay(lineup: Lineup) {
+    let mut net = lineup.cluster_with(2, without_exchanges());
+    net.cut = |_, to| to == host(0);
+    net.set(0, "k", 1);
+    // The write is no longer recent, so the peer never sends it again.
+    net.run(3_500);
+    net.cut = |_, _| false;
+    net.omits = Some(|message| message.kind == Type::Sync);
+
+    assert!(flush(&mut net).unwrap() < 1_000);
+    let later = net.record(3_000);
+    assert!(!later.iter().any(|sent| is_broadcast(&net.decode(&sent.bytes))), "the rounds go on");
+}
+
+#[scenario]
+fn a_steady_writer_of_the_same_key_neither_starves_nor_confirms_a_flush(lineup: Lineup) {
+    let mut net = lineup.cluster(2);
+    rewrite_key(&mut net);
+    assert!(flush_while(&mut net, rewrite_key).unwrap() < 100);
+
+    net.run(100);
+    net.cut = |from, _| from == host(0);
+    rewrite_key(&mut net);
+    let rarely = |net: &mut Network| {
+        net.run(100);
+        rewrite_key(net);
+    };
+    assert_eq!(flush_while(&mut net, rarely).unwrap_err(), ["k"]);
+}
+
+#[scenario]
+fn a_later_write_of_a_peer_ends_a_flush(lineup: Lineup) {
+    let mut net = lineup.cluster(2);
+    net.cut = |from, _| from == host(0);
+    net.set(0, "k", 1);
+    net.run(1);
+    net.set(1, "k", 2);
+    assert!(flush(&mut net).is_ok());
+}
+
+#[scenario]
+fn a_write_whose_witness_has_restarted_needs_another(lineup: Lineup) {
+    let mut net = lineup.cluster(2);
+    net.set(0, "k", 1);
+    net.run(5_000);
+
+    net.omits = Some(|message| message.kind == Type::Sync);
+    net.join(1);
+    net.run(15);
+    assert!(flush(&mut net).is_ok());
+    assert!(net[1].has("k"));
+}
+
+#[scenario]
+fn another_job_does_not_confirm_the_flush_of_a_job(lineup: Lineup) {
+    let mut net = lineup.network();
+    net.start(2, seeds([]));
+    net.age(2 * MINUTE);
+    (0..2).for_each(|job| net.start(job, seeds([2])));
+    net.until(3_000, |net| net.all_alive());
+
+    net.cut = |from, to| from == host(2) || to == host(2);
+    net.set(0, "k", 1);
+    assert_eq!(flush(&mut net).unwrap_err(), ["k"]);
+    assert!(net[1].has("k"));
+}
