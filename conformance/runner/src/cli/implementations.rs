@@ -64,8 +64,8 @@ pub(super) struct ImplementationOptions {
     /// one --adapter count as one implementation
     #[arg(long, value_name = "COMMAND")]
     adapter: Vec<String>,
-    /// Wait this long for each response of an adapter, in seconds or as in 2m [default: 10, more on
-    /// a busy machine]
+    /// Wait this long for each response of an adapter, in seconds or as in 2m. By default, the
+    /// suite waits 10 seconds, or longer if the machine is busy
     #[arg(long, value_name = "TIME", value_parser = times::timeout)]
     answer_timeout: Option<u64>,
 }

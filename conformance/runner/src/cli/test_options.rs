@@ -22,8 +22,8 @@ pub(super) fn jobs() -> RangedU64ValueParser<usize> {
 pub(super) struct TestOptions {
     #[command(flatten)]
     pub(super) implementations: ImplementationOptions,
-    /// Stop a test case that uses an adapter after this long, in seconds or as in 2m [default: 60,
-    /// more on a busy machine, and only if the node asks for far too many ticks]
+    /// Stop a test case that uses an adapter after this long, in seconds or as in 2m. By default, a
+    /// case is stopped only once it has run for at least 60 seconds and sent 500,000 requests
     #[arg(long, value_name = "TIME", value_parser = times::timeout)]
     case_timeout: Option<u64>,
     /// Start no more test cases or retries on an implementation after this long, in seconds or as
@@ -33,9 +33,9 @@ pub(super) struct TestOptions {
     /// Cancel an implementation's other test cases after N failures [default: 20 over UDP]
     #[arg(long, value_name = "N", value_parser = max_failures)]
     max_failures: Option<NonZeroUsize>,
-    /// Run at most N implementations at once. For each, run at most N UDP test cases, and at most N
-    /// processes of an adapter with the capability `parallel`. The suite runs fewer if the
-    /// machine needs that
+    /// Run at most N test cases of an implementation at once, and at most N implementations. The
+    /// suite runs fewer on a small or busy machine, and uses only one process of an adapter that
+    /// lacks the capability `parallel`
     #[arg(long, value_name = "N", default_value_t = Limits::default().jobs, value_parser = jobs())]
     pub(super) jobs: usize,
     #[arg(skip)]
