@@ -37,7 +37,7 @@ def without_times(text):
 
 @pytest.mark.binaries
 @pytest.mark.parametrize(
-    ("page", "fault"), [("README.md", "does not answer a DEAD member"), ("docs/reports.md", DUPLICATE_NAMES)]
+    ("page", "fault"), [("README.md", "does not answer a DEAD member"), ("docs/results.md", DUPLICATE_NAMES)]
 )
 def test_a_broken_node_prints_the_failure_that_the_page_shows(tmp_path, page, fault):
     write_broken_node(tmp_path, fault)

@@ -42,14 +42,14 @@ def test_a_node_that_aborts_prints_the_crash(shell, tmp_path):
     parser = package / "_wire/json_text.py"
     parser.write_text(parser.read_text().replace('raise Rejected("json.duplicate")', ABORT))
 
-    command, shown = block("retries.md", "console", "SIGABRT").removeprefix("$ ").split("\n", 1)
+    command, shown = block("results.md", "console", "SIGABRT").removeprefix("$ ").split("\n", 1)
     printed = shell(f"ulimit -c 0; {command}", status=1).stdout
     assert is_shown(shown, printed), printed
 
 
 def test_the_loop_stops_at_the_first_failure_and_leaves_its_bundle(shell, tmp_path):
     write_broken_node(tmp_path)
-    printed = shell(block("retries.md", "sh", "seq").replace("CASE", CASE)).stdout
+    printed = shell(block("results.md", "sh", "seq").replace("CASE", CASE)).stdout
     assert printed.count("0 passed, 1 failed") == 1, printed
     assert (tmp_path / "bundles/my-node/MGP1-JSN-004.datagrams/datagrams.ndjson").is_file()
 
@@ -57,21 +57,21 @@ def test_the_loop_stops_at_the_first_failure_and_leaves_its_bundle(shell, tmp_pa
 def test_the_json_query_lists_a_failure_with_its_replay_command(shell, tmp_path):
     require("jq")
     write_broken_node(tmp_path)
-    script = block("reports.md", "sh", "jq").replace("--json", f"--case {CASE} --json")
+    script = block("results.md", "sh", "select(").replace("--json", f"--case {CASE} --json")
     replay = f"mumbai-conformance run --case {CASE} --seed 1 --impl my-node.toml"
     assert json.loads(shell(script).stdout) == {"case": CASE, "broken": "MGP1-JSN-004", "replay": replay}
 
 
 def test_verbose_shows_the_steps_of_a_node_without_an_adapter(shell, tmp_path):
     write_broken_node(tmp_path)
-    printed = shell(block("reports.md", "sh", "--verbose")).stdout
+    printed = shell(block("results.md", "sh", "--verbose")).stdout
     assert is_shown("PASS my-node …\nsteps …\n…sent to…", printed), printed
 
 
 def test_the_strictest_check_accepts_only_conformant_profiles_without_warnings(shell, tmp_path):
     require("jq")
     write_broken_node(tmp_path)
-    command, check = block("results.md", "sh", "jq").split("&&")
+    command, check = block("results.md", "sh", "--require-conformant").split("&&")
     # The case passes, but a selection is only `partial`.
     assert shell(f"{command} --case MGP1-LIV-001/plain-ping", status=None).returncode != 0
 

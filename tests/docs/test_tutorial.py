@@ -3,7 +3,8 @@
 The Rust node, which starts fastest, stands in for the reader's node. The Python node's adapter stands in for the
 reader's adapter, because the Rust adapter exists only inside the suite. The Python node also provides `decode`.
 
-The recipes of docs/implementation-file.md, to which the tutorial links, run as written too.
+The decoder of docs/adapter.md and the recipes of docs/implementation-file.md, to which the tutorial links, run as
+written too.
 """
 
 import json
@@ -22,6 +23,7 @@ from support import NODE, ROOT, SUITE, built, run
 from support.samples import is_shown
 
 PAGE = (ROOT / "docs/test-your-node.md").read_text()
+ADAPTER_PAGE = (ROOT / "docs/adapter.md").read_text()
 ADAPTER = "import adapter, sys; adapter.PROFILES = {profiles}; adapter.serve(sys.stdin.buffer, sys.stdout.buffer)"
 
 
@@ -36,7 +38,7 @@ class Stage:
 def read_stages():
     """A TOML block adds or replaces fields of the file, and so begins a new stage."""
     stages, file = [Stage({}, [])], {}
-    for language, block in re.findall(r"```(toml|console)\n(.*?)```", PAGE, re.DOTALL):
+    for language, block in re.findall(r"```(toml|console)\n(.*?)```", ADAPTER_PAGE + PAGE, re.DOTALL):
         if language == "toml":
             file = file | tomllib.loads(block)
             stages.append(Stage(file, []))
@@ -52,7 +54,7 @@ def write_project(file, directory):
     decoder = shlex.join([sys.executable, "-m", "mumbai_gossip", "decode"])
     commands = f'adapter) exec {adapter};; decode) exec {decoder};; *) exec {shlex.quote(built(NODE))} run "$@";;'
     node.write_text(f"#!/bin/sh\ncase $1 in {commands} esac\n")
-    (directory / "decoder.py").write_text(re.search(r"```python\n(.*?)```", PAGE, re.DOTALL)[1])
+    (directory / "decoder.py").write_text(re.search(r"```python\n(.*?)```", ADAPTER_PAGE, re.DOTALL)[1])
     node.chmod(0o755)
     (directory / "my-node.toml").write_text("".join(f"{name} = {json.dumps(value)}\n" for name, value in file.items()))
 

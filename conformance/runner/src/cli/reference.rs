@@ -3,13 +3,10 @@
 
 use std::net::SocketAddr;
 
-use clap::{Arg, Args, Command, CommandFactory};
+use clap::CommandFactory;
 use serde_json::json;
 
 use super::Cli;
-use super::implementations::{ImplementationOptions, NodeOptions};
-use super::output::Output;
-use super::test_options::TestOptions;
 use crate::implementation::command::CommandLine;
 use crate::implementation::node::key_file::KeyFile;
 use crate::implementation::node::placeholders::{self, PLACEHOLDERS};
@@ -55,116 +52,15 @@ fn check_page(page: &str, parts: &[(&str, String)]) {
     }
 }
 
-/// Options that several commands take. The page lists them once, and each command links to them.
-struct SharedOptions {
-    title: &'static str,
-    rows: Vec<String>,
-}
-
-impl SharedOptions {
-    fn of<T: Args>(title: &'static str) -> Self {
-        let mut command = T::augment_args(Command::new("shared"));
-        command.build();
-        Self { title, rows: option_rows(&command) }
-    }
-
-    fn all() -> [Self; 4] {
-        let nodes = Self::of::<NodeOptions>("Node options");
-        let mut implementations = Self::of::<ImplementationOptions>("Implementation options");
-        let mut cases = Self::of::<TestOptions>("Test options");
-        cases.rows.retain(|row| !implementations.rows.contains(row));
-        implementations.rows.retain(|row| !nodes.rows.contains(row));
-        [nodes, implementations, cases, Self::of::<Output>("Report options")]
-    }
-}
-
+/// Lists the commands for users. `audit` is for contributors, and has its own page.
 fn commands() -> String {
-    let mut suite = Cli::command();
-    suite.build();
-    let shared = SharedOptions::all();
-
-    let overview = subcommands(&suite).map(|command| {
-        let name = command.get_name();
-        format!("| [`{name}`](#{name}) | {} |", escape(&command.get_about().unwrap().to_string()))
+    let suite = Cli::command();
+    let listed = suite.get_subcommands().filter(|it| it.get_name() != "audit" && !it.is_hide_set());
+    let rows = listed.map(|command| {
+        let purpose = command.get_about().unwrap().to_string();
+        format!("| `{}` | {} |", command.get_name(), escape(&purpose))
     });
-
-    let mut blocks = vec![table(&["Command", "Purpose"], overview)];
-    for command in subcommands(&suite) {
-        blocks.extend(section(command, command.get_name(), &shared));
-    }
-    for SharedOptions { title, rows } in shared {
-        blocks.extend([format!("## {title}"), table(&["Option", "Effect"], rows)]);
-    }
-    blocks.join("\n\n")
-}
-
-/// Returns the commands for users. `audit` is for contributors, and has its own page.
-fn subcommands(command: &Command) -> impl Iterator<Item = &Command> {
-    command
-        .get_subcommands()
-        .filter(|inner| !matches!(inner.get_name(), "help" | "audit") && !inner.is_hide_set())
-}
-
-/// Returns the Markdown blocks that describe a command and its subcommands.
-fn section(command: &Command, name: &str, shared: &[SharedOptions]) -> Vec<String> {
-    let usage = command.clone().render_usage().to_string();
-    let about = command.get_long_about().or(command.get_about()).unwrap().to_string();
-    let mut blocks = vec![
-        format!("## `{name}`"),
-        format!("{}.", escape(about.trim_end_matches('.'))),
-        format!("```text\n{}\n```", usage.trim_start_matches("Usage: ")),
-    ];
-
-    let mut rows = option_rows(command);
-    let mut links = Vec::new();
-    for options in shared {
-        if options.rows.iter().all(|row| rows.contains(row)) {
-            rows.retain(|row| !options.rows.contains(row));
-            let title = options.title.to_lowercase();
-            links.push(format!("[{title}](#{})", title.replace(' ', "-")));
-        }
-    }
-    if !rows.is_empty() {
-        blocks.push(table(&["Option", "Effect"], rows));
-    }
-    if !links.is_empty() {
-        blocks.push(format!("Shared options: {}.", links.join(", ")));
-    }
-
-    // The placeholders are listed with the implementation file.
-    let notes = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-    let notes = notes.replace(&placeholders::help(), "");
-    if !notes.trim().is_empty() {
-        blocks.push(format!("```text\n{}\n```", notes.trim()));
-    }
-    for inner in subcommands(command) {
-        blocks.extend(section(inner, &format!("{name} {}", inner.get_name()), shared));
-    }
-    blocks
-}
-
-fn option_rows(command: &Command) -> Vec<String> {
-    let is_listed = |option: &&Arg| option.get_id() != "help" && !option.is_hide_set();
-    command.get_arguments().filter(is_listed).map(option_row).collect()
-}
-
-fn option_row(option: &Arg) -> String {
-    let mut effect = option.get_long_help().or(option.get_help()).unwrap().to_string();
-    if option.get_action().takes_values() {
-        let values = option.get_possible_values();
-        if !values.is_empty() && !option.is_hide_possible_values_set() {
-            let names: Vec<&str> = values.iter().map(|value| value.get_name()).collect();
-            effect += &format!(" [one of: {}]", names.join(", "));
-        }
-        let defaults: Vec<_> =
-            option.get_default_values().iter().map(|value| value.to_string_lossy()).collect();
-        if !defaults.is_empty() && !option.is_hide_default_value_set() {
-            effect += &format!(" [default: {}]", defaults.join(","));
-        }
-    }
-
-    let separator = if option.is_last_set() { "-- " } else { "" };
-    format!("| `{separator}{}` | {} |", option.to_string().replace('|', "\\|"), escape(&effect))
+    table(&["Command", "Purpose"], rows)
 }
 
 /// Turns help text into one line of Markdown, and keeps its code spans.

@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 use super::{fixtures, requirements};
 
 /// Name for `spec`, path in the repository, and content.
-const PAGES: [(&str, &str, &str); 16] = [
+const PAGES: [(&str, &str, &str); 14] = [
     (
         "test-your-node",
         "docs/test-your-node.md",
@@ -31,8 +31,6 @@ const PAGES: [(&str, &str, &str); 16] = [
     ("observe", "docs/observe.md", include_str!("../../../../docs/observe.md")),
     ("interop", "docs/interop.md", include_str!("../../../../docs/interop.md")),
     ("results", "docs/results.md", include_str!("../../../../docs/results.md")),
-    ("retries", "docs/retries.md", include_str!("../../../../docs/retries.md")),
-    ("reports", "docs/reports.md", include_str!("../../../../docs/reports.md")),
     ("write-adapter", "docs/adapter.md", include_str!("../../../../docs/adapter.md")),
     (
         "go-adapter",
@@ -46,9 +44,11 @@ const PAGES: [(&str, &str, &str); 16] = [
 ];
 
 /// Sections that `spec` prints alone: the section's name, its page's name, and its heading.
-const SECTIONS: [(&str, &str, &str); 2] = [
+const SECTIONS: [(&str, &str, &str); 4] = [
     ("placeholders", "file", "Placeholders"),
     ("ci", "test-your-node", "6. Keep it conformant in CI"),
+    ("reports", "results", "Failures and reports"),
+    ("retries", "results", "Retries and crashes"),
 ];
 
 /// Files that the texts name.
@@ -374,7 +374,7 @@ mod tests {
         let page = folder.path().join("docs/test-your-node.md");
         let text = std::fs::read_to_string(&page).unwrap();
 
-        assert!(text.contains("](reports.md)"));
+        assert!(text.contains("](interop.md)"));
         assert!(text.contains("(`action.yml` in the repository)"));
 
         for link in text.split("](").skip(1) {

@@ -1,7 +1,8 @@
 //! The suite as a peer of node processes: UDP sockets that answer probes, send what a case wants,
 //! and record everything.
 //!
-//! The tolerances stand beside the code that applies them:
+//! Outside a timeline, a node may be 0.75 gossip intervals late with SUSPECT and DEAD, and up to
+//! two intervals with other timers. The other tolerances stand beside the code that applies them:
 //!
 //! | Limit | Source |
 //! |---|---|

@@ -1,4 +1,15 @@
-//! Checks each datagram of a node's process against what the node can know.
+//! Checks each datagram of a node's process against what the node can know:
+//!
+//! - An entry of another writer came from a verified sender, is unchanged, and was neither expired
+//!   nor future-dated, unless it is an archived tombstone in a reply.
+//! - A key does not go back to an older version, unless expiry or eviction can explain that.
+//! - A new entry is broadcast once, and is repeated only while it is recent.
+//! - A digest matches entries that the node may have held, and a SYNC response has a request and
+//!   omits nothing.
+//! - A member has answered a probe, is not DEAD too early, and becomes SUSPECT, DEAD and forgotten
+//!   in time. These deadlines need the timing placeholders, and do not count the node's pauses.
+//!
+//! A node has no history under `--target`, with `{legacy}`, or after a restart at the same address.
 //!
 //! An input is noted before it is sent, and an output after it has arrived. So an output can only
 //! be caused by inputs that were noted earlier, and a reply is built after every output that was

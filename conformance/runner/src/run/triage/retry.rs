@@ -1,6 +1,6 @@
 //! Turns the attempts at a Rust case, a timeline or an interop scenario into one decision.
 //!
-//! [`decide`] has the exact rules in their order of precedence, and `docs/retries.md` summarizes
+//! [`decide`] has the exact rules in their order of precedence, and `docs/results.md` summarizes
 //! them. It does no I/O and reads no clock.
 //!
 //! Each attempt has an [`AttemptResult`], which says how far its verdict can be trusted, and a

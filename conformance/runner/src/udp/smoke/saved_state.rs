@@ -51,7 +51,7 @@ fn check_entries(peer: &UdpPeer, node_id: &str) -> StepResult {
             format!("{entry}, which the suite has not sent to this process"),
             "a start without the saved entries of an earlier process, because they make test cases \
              of unrelated rules fail; turn persistence off, or give each process a new directory",
-            "\"What the suite assumes about your node\" in docs/results.md",
+            "`mumbai-conformance spec troubleshooting`, section what the suite assumes",
         )),
         Err(error) => Err(Problem::new(
             format!("the suite could not read the entries of a second process: {error}"),
