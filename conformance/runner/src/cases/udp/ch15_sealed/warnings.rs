@@ -103,7 +103,7 @@ fn check_warns_of_clock(
 ) -> Result<(), CaseError> {
     let until_dead = Duration::from_millis(node.timing.failure_timeout);
     let is_logged = harness.wait_longer(until_dead, || {
-        // A busy node may drop datagrams of hosts that are not members (docs/suite-troubleshooting.md).
+        // A busy node may drop datagrams from non-members (docs/suite-troubleshooting.md).
         send_old_ping(source);
         Ok(warnings.count() > 0)
     })?;
