@@ -150,6 +150,8 @@ granted! {
         MGP1-ARC-004 require, wholly or in part.";
     FORGET_ARCHIVED = "Once the store has had such an entry, the node may forget the tombstone.";
     OMIT_REGISTRATIONS = "A node need not archive a tombstone that replaced a registration in its store.";
+    IGNORE_MISDATED = "a node may ignore an archived tombstone that is dated more than `clockWarning` \
+        after its wall clock.";
     ARCHIVE_EVICTED = "A node may also archive a tombstone that it evicts under MGP1-STO-013";
     LIMIT_ARCHIVE = "A node may limit its archive to 65,536 tombstones, or to any greater number.";
     LIMIT_REPLIES = "A node may leave it out if it has sent 16 such datagrams within the last \

@@ -2,7 +2,7 @@
 
 use crate::model::checks::archive;
 use crate::model::finding::Checked;
-use crate::model::freedoms::{ARCHIVE_EVICTED, ARCHIVE_WITHOUT_PROFILE};
+use crate::model::freedoms::{ARCHIVE_EVICTED, ARCHIVE_WITHOUT_PROFILE, IGNORE_MISDATED};
 use crate::model::ledger::Ledger;
 use crate::model::observation::{Message, Sent};
 use crate::model::state::node::Node;
@@ -54,7 +54,10 @@ fn valid_entry(node: &mut Node, ledger: &Ledger, entry: &Stored, actual: &Entrie
     let archived = node.archive.possible(&node.me, &node.store, key).filter(beats);
     let winners = Vec::from_iter(archived.chain(evicted).cloned());
 
-    if let Some(tombstone) = node.archive.required(&node.me, &node.store, key).filter(beats) {
+    if let Some(tombstone) = node.archive.required(&node.me, &node.store, key).filter(beats)
+        && !IGNORE_MISDATED
+            .allows(tombstone.time() > node.me.wall() + node.me.config().clock_warning)
+    {
         archive::outdated(ledger, entry, tombstone, actual)?;
         node.archive.require_reply(tombstone.clone());
     }
