@@ -106,7 +106,6 @@ def on_sync(node: State, m: Message, skipped: list[Skip], *, has_changes: bool) 
         _on_sync_request(node, m.address, m.prefix, m.digests)
         return
 
-    node.load_wait.on_progress(node.now.mono)
     if has_changes:
         node.reachability.progressed(node.now.mono)
     skipped_future = any(skip.reason == "entry.future" for skip in skipped)

@@ -24,7 +24,6 @@ impl Machine {
             return;
         }
 
-        self.load_wait.on_progress(self.now.mono);
         if found_new {
             self.reachability.progressed(self.now.mono);
         }

@@ -107,7 +107,6 @@ final class Exchanges {
             return;
         }
 
-        node.onLoadProgress();
         if (hasChanges) {
             node.reachability.progressed(node.mono());
         }

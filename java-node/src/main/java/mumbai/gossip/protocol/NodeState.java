@@ -44,7 +44,6 @@ final class NodeState {
     final Sender sender;
 
     Bootstrap bootstrap;
-
     @Nullable
     LongAbsence longAbsence;
     /** Any thread may read it. */
@@ -217,9 +216,7 @@ final class NodeState {
 
     /** Returns the handoff, while the node is shutting down or a flush is overdue. */
     Optional<Handoff> handoff() {
-        return shutdown instanceof Shutdown.HandingOff(Handoff handoff)
-                ? Optional.of(handoff)
-                : Optional.ofNullable(flushRounds);
+        return shutdown instanceof Shutdown.HandingOff(Handoff handoff) ? Optional.of(handoff) : Optional.ofNullable(flushRounds);
     }
 
     boolean hasLeft() {

@@ -120,8 +120,7 @@ final class Probes {
         Stream<String> peers = members.isAlone()
                 ? seeds.keySet().stream()
                 : members.live().stream().map(member -> member.address);
-        return peers.map(lastProbe::get)
-                .map(last -> last == null ? now : now.max(last.plus(config.halfInterval())))
+        return peers.map(peer -> isPaused(peer, now) ? lastProbe.get(peer).plus(config.halfInterval()) : now)
                 .reduce(Mono::min)
                 .orElse(now);
     }
