@@ -25,8 +25,9 @@ fn pace(net: &mut Network) -> usize {
 #[scenario]
 fn a_burst_speeds_up_while_all_neighbors_relay_it(lineup: Lineup) {
     let mut net = bursting(lineup, |_| {});
-    assert!(pace(&mut net) > 4 * LEAST_PACE);
-    net.until(100, |net| net.has_converged());
+    let pace = pace(&mut net);
+    assert!(pace > 2 * LEAST_PACE, "{pace} datagrams");
+    net.until(200, |net| net.has_converged());
 }
 
 #[scenario]

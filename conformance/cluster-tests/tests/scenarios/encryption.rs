@@ -35,12 +35,17 @@ fn a_key_is_rotated_without_an_event_or_a_lost_datagram(lineup: Lineup) {
     net.run(100);
     net.all_events();
 
-    replace_keys(&mut net, &[KEY, NEW_KEY]);
-    replace_keys(&mut net, &[NEW_KEY, KEY]);
     let counters =
         |net: &Network| Vec::from_iter(net.nodes().map(|it| it.contents().counters.clone()));
+    let before = counters(&net);
+    replace_keys(&mut net, &[KEY, NEW_KEY]);
+    replace_keys(&mut net, &[NEW_KEY, KEY]);
+
     let during_rotation = counters(&net);
-    assert!(during_rotation.iter().all(|reasons| reasons.keys().eq(["seal.other-key"])));
+    for (mut reasons, reasons_before) in during_rotation.clone().into_iter().zip(before) {
+        assert!(reasons.remove("seal.other-key").is_some());
+        assert_eq!(reasons, reasons_before);
+    }
 
     net.run(20_000);
     replace_keys(&mut net, &[NEW_KEY]);

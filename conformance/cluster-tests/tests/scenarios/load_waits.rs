@@ -45,13 +45,14 @@ fn reads_wait_ten_seconds_for_a_peer_that_sends_no_entries(lineup: Lineup) {
 #[scenario]
 fn reads_wait_up_to_25_seconds_while_entries_arrive(lineup: Lineup) {
     let mut net = lineup.cluster(1);
-    net.write(0, "k", 300, 500);
-    net.run(5_000);
-
-    net.bits_per_second = Some(40_000);
+    net.omits = Some(|message| message.kind == Type::Sync);
     let started = net.now;
     net.join(1);
-    net.run(24_000);
-    assert!(!net[1].is_loaded());
+    for number in 0..4 {
+        net.run(6_000);
+        net.set(0, "k", number);
+    }
+
+    net.run(2_000);
     assert_eq!(wait_after(&net, 1, started), 25_000);
 }

@@ -79,6 +79,15 @@ fn join_through_empty_seed(net: &mut Network) {
     net.cut = |_, _| false;
 }
 
+fn run_until_request_to_oldest(net: &mut Network) {
+    let has_asked = (0..200).any(|_| {
+        let sent = net.record(10);
+        let mut to_oldest = sent.iter().filter(|sent| sent.to == host(OLDEST));
+        to_oldest.any(|sent| is_sync_from(&net.decode(&sent.bytes), &[READER]))
+    });
+    assert!(has_asked, "the reader has sent the oldest member no request");
+}
+
 fn restart_oldest_during_its_exchange(net: &mut Network) {
     net.run(1_200);
     net.join(OLDEST);
@@ -138,7 +147,7 @@ fn the_oldest_member_is_awaited_even_if_it_returns_to_a_full_queue(lineup: Lineu
     make_oldest_ignore_sync(&mut net);
     let started = net.now;
     join_through_empty_seed(&mut net);
-    net.run(600);
+    run_until_request_to_oldest(&mut net);
 
     // All members become SUSPECT, and then return between two ticks of the reader, the oldest last.
     let tick = started + (net.now - started + 4_250).next_multiple_of(TICK) - net.now;
