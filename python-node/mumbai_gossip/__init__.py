@@ -22,7 +22,7 @@ from ._api.metrics import Metric
 from ._api.node import ProductionGossipProtocol
 from ._api.status import EntryStatus, EntryUpdate, MemberStatus
 from ._api.subscription import Subscription
-from .errors import GossipError, NodeStopped, Refused, StartError, StopError
+from .errors import FlushError, GossipError, NodeStopped, Refused, StartError, StopError
 from .events import EntryChanged, Event, MemberChanged, Missed
 from .parameters import ConfigError, Parameters
 
@@ -33,6 +33,7 @@ __all__ = [
     "EntryStatus",
     "EntryUpdate",
     "Event",
+    "FlushError",
     "GossipError",
     "MemberChanged",
     "MemberStatus",

@@ -61,6 +61,26 @@ class StartError(GossipError):
     errno: int | None = None
 
 
+class FlushError(GossipError):
+    """No peer has confirmed some writes in time. They are not undone, and a running node keeps delivering them.
+
+    Attributes:
+        keys: The sorted keys of the unconfirmed writes and deletions.
+    """
+
+    keys: Sequence[str] = ()
+
+    @classmethod
+    def unconfirmed(cls, keys: Sequence[str]) -> FlushError:
+        """Returns the error for these keys."""
+        error = cls(
+            f"no peer has confirmed {len(keys)} of this node's writes yet, such as "
+            f"{json.dumps(keys[0], ensure_ascii=False)}; check that a peer is running and reachable"
+        )
+        error.keys = keys
+        return error
+
+
 class StopError(GossipError):
     """Writes may be lost, because no peer confirmed them and no state directory holds them.
 

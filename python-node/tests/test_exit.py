@@ -116,3 +116,20 @@ def lose(name):
     log, _ = run(tmp_path, "os.chdir(sys.argv[2]); lose('a'); lose('b')", top)
     assert log.count("recent writes are lost") == 2
     assert "Traceback" not in log
+
+
+def test_all_nodes_begin_to_leave_before_the_exit_waits_for_any(tmp_path: Path) -> None:
+    top = """
+from mumbai_gossip._runtime.loop import Runtime
+class Farewell(ProductionGossipProtocol):
+    def stop(self):
+        self.set_local_data("job/farewell", 1)
+        super().stop()
+def leave(runtime, seconds, leave=Runtime.leave):
+    assert not any(node._runtime.machine.accepts_writes for node in nodes)
+    leave(runtime, seconds)
+Runtime.leave = leave
+nodes = [ProductionGossipProtocol(name, "127.0.0.1", 0) for name in "ab"]
+"""
+    main = "for node in (*nodes, Farewell('c', '127.0.0.1', 0, [sys.argv[1]])): node.start()"
+    assert run(tmp_path, main, top) == ("", 1)

@@ -33,6 +33,9 @@ STEPS = [
     "for number in range(50): node.register('k', number)",
     "gevent.spawn(node.set_local_data, 'from a greenlet', 1).get()",
     "assert (node.get_cluster_data('k'), len(node.entries())) == (49, 4)",
+    "peer = ProductionGossipProtocol('b', '127.0.0.1', 0, [node.address]); peer.start()",
+    "assert gevent.spawn(peer.get_cluster_data, 'k1').get() == 1",
+    "node.set_local_data('flushed', 1); gevent.spawn(node.flush, 20).get()",
     "node.stop()",
 ]
 
@@ -101,4 +104,14 @@ def test_a_listener_from_before_a_fork_gets_the_events_of_a_node_that_starts_in_
         "if os.fork() == 0:",
         "    node.start(); node.set_local_data('k', 1); os._exit(not called.wait(20))",
         "os._exit(os.waitpid(-1, 0)[1] != 0)",
+    )
+
+
+def test_a_read_on_the_event_loop_of_gevent_does_not_wait() -> None:
+    run(
+        "gevent.monkey.patch_all()",
+        *STEPS[:2],
+        "node.start(); node.kill(); node = ProductionGossipProtocol('b', '127.0.0.1', 0, [node.address]); node.start()",
+        "gevent.get_hub().loop.run_callback(lambda: changes.append(node.get_cluster_data('k')))",
+        "time.sleep(0.01); assert changes == [None]",
     )

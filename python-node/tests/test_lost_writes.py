@@ -97,6 +97,19 @@ def test_the_error_is_only_logged_while_an_exception_is_in_flight(seed: str, cap
     assert caplog.text.count(LOST) == 2
 
 
+def test_the_error_replaces_only_a_successful_exit(seed: str) -> None:
+    async def exit_in_task() -> None:
+        async with AsyncNode(writer(seed)):
+            sys.exit()
+
+    with pytest.raises(StopError), writer(seed):
+        sys.exit(0)
+    with pytest.raises(StopError):
+        asyncio.run(exit_in_task())
+    with pytest.raises(SystemExit), writer(seed):
+        sys.exit(3)
+
+
 def test_asyncio_reports_a_loss_in_the_same_way(seed: str, caplog: pytest.LogCaptureFixture) -> None:
     async def main() -> None:
         with pytest.raises(KeyError):

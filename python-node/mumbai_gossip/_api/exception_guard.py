@@ -6,6 +6,11 @@ import sys
 from ..errors import StopError
 
 
+def is_failure(error: BaseException | None) -> bool:
+    """Returns whether an exception reports a failure. `sys.exit(0)` claims success, so a StopError must replace it."""
+    return error is not None and not (isinstance(error, SystemExit) and error.code in (None, 0))
+
+
 class ExceptionGuard:
     """Finds out whether the caller of `stop` has an exception in flight."""
 
@@ -19,6 +24,6 @@ class ExceptionGuard:
     def around_stop(self) -> contextlib.AbstractContextManager[None]:
         """Suppresses a StopError in a `finally` or `except` block that an exception has reached."""
         in_flight = sys.exc_info()[1]
-        if in_flight is None or in_flight is self._handled_at_start:
+        if not is_failure(in_flight) or in_flight is self._handled_at_start:
             return contextlib.nullcontext()
         return contextlib.suppress(StopError)

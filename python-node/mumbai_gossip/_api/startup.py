@@ -106,6 +106,7 @@ class Startup:
 
         # The system's random source, because an attacker must not be able to predict a `pingId`.
         machine = Machine(config, read_clocks(), random.SystemRandom(), earlier)
+        machine.set_receive_buffer(sockets.receive_buffer)
         if self._runtime is not None:
             machine.inherit_writes(self._runtime.machine)
         if state_file is not None:

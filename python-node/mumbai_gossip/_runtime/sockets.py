@@ -70,6 +70,11 @@ class Sockets:
         port: int = self._main.getsockname()[1]
         return port
 
+    @property
+    def receive_buffer(self) -> int:
+        """The size of the receive buffer in bytes, as the system reports it."""
+        return self._main.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF)
+
     def advertise(self, address: str) -> None:
         """Sends from this address as soon as this host has it, if the node listens on all addresses."""
         if self._main.getsockname()[0] in _ALL_ADDRESSES:

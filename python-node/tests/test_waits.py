@@ -1,0 +1,197 @@
+"""Reads that wait for a loading node, and `flush`. `conformance/cluster-tests` has the machine's rules."""
+
+# mypy: allow-untyped-defs, allow-untyped-calls
+
+import asyncio
+import pickle
+import queue
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+from unittest import mock
+
+import pytest
+from support import eventually
+
+from mumbai_gossip import FlushError, NodeStopped, ProductionGossipProtocol, StopError
+from mumbai_gossip._protocol import load_wait
+from mumbai_gossip._runtime import waits
+from mumbai_gossip._time import NEVER
+from mumbai_gossip.aio import AsyncNode
+
+WARNING = "reads can miss keys"
+# Longer than any test, so that only a notification can end a wait.
+HOUR = 3_600
+
+
+@pytest.fixture
+def seed() -> Iterator[ProductionGossipProtocol]:
+    """A node that has the keys `k` and `old`, and is down until the test starts it."""
+    with ProductionGossipProtocol("seed", "127.0.0.1", 0) as node:
+        node.set_local_data("k", 1)
+        node.set_local_data("old", 1)
+    yield node
+    node.kill()
+
+
+@pytest.fixture
+def pool() -> Iterator[ThreadPoolExecutor]:
+    executor = ThreadPoolExecutor(4)
+    yield executor
+    executor.shutdown(wait=False)
+
+
+@pytest.fixture
+def node(seed: ProductionGossipProtocol) -> Iterator[ProductionGossipProtocol]:
+    """A node that waits for its seed without a limit."""
+    with mock.patch.object(load_wait, "_FIRST_ANSWER_MS", 1000 * HOUR), mock.patch.object(waits, "_IDLE_SECONDS", HOUR):
+        loading = ProductionGossipProtocol("a", "127.0.0.1", 0, [seed.address])
+        loading.start()
+        yield loading
+        loading.kill()
+
+
+def runtime(node: ProductionGossipProtocol) -> Any:
+    return node._runtime
+
+
+def expect_waiters(node: ProductionGossipProtocol, count: int) -> None:
+    eventually(lambda: len(runtime(node).waiters._waits) == count, f"{count} callers wait")
+
+
+def expect_no_flush(node: ProductionGossipProtocol) -> None:
+    eventually(lambda: runtime(node).machine._node.flushes.overdue == NEVER, "the flush has ended")
+
+
+def test_reads_and_deletions_wait_for_the_seed(node, seed, pool, caplog):
+    value = pool.submit(node.get_cluster_data, "k")
+    absent = pool.submit(node.get_cluster_data, "absent")
+    entries = pool.submit(node.entries, "k")
+    deletion = pool.submit(node.delete_local_data, "old")
+    expect_waiters(node, 4)
+
+    seed.start()
+
+    assert value.result(20) == 1
+    assert absent.result(20) is None
+    assert list(entries.result(20)) == ["k"]
+    deletion.result(20)
+    node.kill()
+    assert WARNING not in caplog.text
+
+
+def test_a_read_ends_when_its_key_arrives_or_a_stop_begins(node, pool):
+    own = pool.submit(node.get_cluster_data, "own")
+    entries = pool.submit(node.entries, "absent")
+    expect_waiters(node, 2)
+
+    node.set_local_data("own", 1)
+    assert own.result(20) == 1
+    assert not entries.done()
+
+    pool.submit(node.stop, HOUR)
+    assert entries.result(20) == {}
+    with pytest.raises(NodeStopped, match="is stopping"):
+        node.set_local_data("own", 2)
+
+
+def test_reads_give_up_on_a_silent_seed_with_one_warning(seed, caplog):
+    quick = mock.patch.object(load_wait, "_FIRST_ANSWER_MS", 100)
+    with quick, ProductionGossipProtocol("a", "127.0.0.1", 0, [seed.address]) as node:
+        assert node.get_cluster_data("k") is None
+        # The log's own limit on repeats lasts only a minute.
+        runtime(node)._event_log._last_logged.clear()
+        assert node.entries() == {}
+    assert caplog.text.count(WARNING) == 1
+
+
+def test_listeners_event_loops_and_holders_of_the_lock_do_not_wait(node, pool):
+    async def on_loop():
+        return AsyncNode(node).get_cluster_data("k")
+
+    def with_lock():
+        with node._lock:
+            return node.get_cluster_data("k")
+
+    read: queue.SimpleQueue[object] = queue.SimpleQueue()
+    node.watch_keys().call(lambda _: read.put(node.get_cluster_data("k")))
+    node.set_local_data("own", 1)
+
+    assert read.get(timeout=20) is None
+    assert pool.submit(asyncio.run, on_loop()).result(20) is None
+    assert pool.submit(with_lock).result(20) is None
+
+
+def test_async_calls_wait_without_holding_a_thread(node, seed):
+    async def main():
+        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(1))
+        wrapped = AsyncNode(node)
+        await wrapped.set_local_data("own", 1)
+        waiting = asyncio.gather(
+            wrapped.entries("k"), wrapped.delete_local_data("old"), wrapped.flush(HOUR), wrapped.wait_until_loaded(HOUR)
+        )
+        while len(runtime(node).waiters._waits) < 4:
+            await asyncio.sleep(0.005)
+
+        await AsyncNode(seed).start()
+        return await waiting
+
+    entries, _, _, is_loaded = asyncio.run(asyncio.wait_for(main(), 20))
+    assert list(entries) == ["k"]
+    assert is_loaded
+    assert seed.get_cluster_data("own") == 1
+
+
+def test_a_flush_fails_without_a_peer_and_succeeds_later_even_in_a_listener(node, seed):
+    node.flush(0)
+    node.set_local_data("b", 1)
+    node.set_local_data("a", 1)
+    with pytest.raises(FlushError) as error:
+        node.flush(0.01)
+    assert str(error.value) == (
+        'no peer has confirmed 2 of this node\'s writes yet, such as "a"; check that a peer is running and reachable'
+    )
+    assert pickle.loads(pickle.dumps(error.value)).keys == ["a", "b"]
+    expect_no_flush(node)
+
+    flushed = threading.Event()
+
+    def listen(_):
+        node.flush(HOUR)
+        flushed.set()
+
+    node.watch_keys("c").call(listen)
+    node.set_local_data("c", 1)
+    expect_waiters(node, 1)
+    seed.start()
+    assert flushed.wait(20)
+    assert {"a", "b", "c"} <= set(seed.entries())
+
+
+def test_a_cancelled_flush_is_ended(node):
+    async def main():
+        flushing = asyncio.create_task(AsyncNode(node).flush(HOUR))
+        await asyncio.to_thread(expect_waiters, node, 1)
+        flushing.cancel()
+
+    node.set_local_data("own", 1)
+    asyncio.run(main())
+    expect_no_flush(node)
+
+
+@pytest.mark.parametrize("is_killed", [True, False])
+def test_a_flush_ends_with_its_node(node, pool, is_killed):
+    node.set_local_data("own", 1)
+    flushing = pool.submit(node.flush, HOUR)
+    expect_waiters(node, 1)
+
+    if is_killed:
+        node.kill()
+    else:
+        with pytest.raises(StopError):
+            node.stop(0)
+
+    assert flushing.exception(20).keys == ["own"]
+    with pytest.raises(NodeStopped):
+        node.flush()
