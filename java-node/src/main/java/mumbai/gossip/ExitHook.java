@@ -1,6 +1,7 @@
 package mumbai.gossip;
 
 import java.io.IOException;
+import java.util.Objects;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.LockSupport;
@@ -10,11 +11,13 @@ import mumbai.gossip.runtime.StopWait;
 import mumbai.gossip.runtime.UdpNode;
 
 /**
- * Hands off and saves a run's entries when the JVM exits without a stop.
+ * Retracts a run's registrations, and hands off and saves its entries, when the JVM exits without a stop.
  *
  * <p>It does not stop the node, because hooks run concurrently and the application's hook may still write. The JVM
  * halts as soon as that hook returns, so a <em>late write</em>, which is one made during the exit, waits for its own
  * handoff. This class never takes the node's monitor, because the thread that calls {@code System.exit} may hold it.
+ *
+ * <p>A flush would not do, because it ignores the entries of other writers, and waits in vain on a lone node.
  */
 final class ExitHook {
     private static final System.Logger LOGGER = new BackgroundLogger(MumbaiGossipProtocol.class);
@@ -36,6 +39,9 @@ final class ExitHook {
     private volatile boolean isExiting;
     /** Whether peers have let a whole timeout pass, so that waiting for them again is pointless. */
     private volatile boolean hasTimedOut;
+
+    /** Whether peers may lack a retraction. The machine does not count those as unconfirmed entries. */
+    private volatile boolean isRetracting;
 
     private volatile boolean hasBegunHandoff;
     private volatile boolean hasWarned;
@@ -70,18 +76,25 @@ final class ExitHook {
 
     private void onExit() {
         isExiting = true;
-        flush(TIMEOUT_NANOS);
+        retractRegistrations();
+        deliver(TIMEOUT_NANOS);
     }
 
     /** Must follow each write, without the node's monitor. */
     void afterWrite() {
+        if (!isExiting) {
+            return;
+        }
+
+        // Nothing else runs between a late registration and the JVM's halt.
+        retractRegistrations();
         long left = lateNanosLeft.get();
-        if (!isExiting || left <= 0) {
+        if (left <= 0) {
             return;
         }
 
         long begin = System.nanoTime();
-        flush(left);
+        deliver(left);
         long spent = System.nanoTime() - begin;
 
         long before = lateNanosLeft.getAndAdd(-spent);
@@ -90,7 +103,19 @@ final class ExitHook {
         }
     }
 
-    private void flush(long timeoutNanos) {
+    private void retractRegistrations() {
+        run.call((machine, now) -> {
+            String before = machine.digest("");
+            machine.endRegistrations(now);
+            if (!Objects.equals(before, machine.digest(""))) {
+                isRetracting = true;
+                hasBegunHandoff = false;
+            }
+            return true;
+        });
+    }
+
+    private void deliver(long timeoutNanos) {
         if (!hasTimedOut && !awaitHandoff(timeoutNanos)) {
             hasTimedOut = true;
         }
@@ -127,8 +152,13 @@ final class ExitHook {
     }
 
     private boolean isDelivered() {
-        return run.call(
-                (machine, _) -> machine.areEntriesConfirmed() || (hasBegunHandoff && !machine.hasUnsentEntries()));
+        return run.call((machine, _) -> {
+            if (hasBegunHandoff && !machine.hasUnsentEntries()) {
+                isRetracting = false;
+                return true;
+            }
+            return !isRetracting && machine.areEntriesConfirmed();
+        });
     }
 
     private void save() {

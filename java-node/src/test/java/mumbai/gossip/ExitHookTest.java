@@ -6,14 +6,16 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.Map;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
+import mumbai.gossip.config.Parameter;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/** A program that ends without a stop still hands off and saves its writes. */
+/** A program that ends without a stop still hands off and saves its writes, and retracts its registrations. */
 class ExitHookTest {
     private static final Duration PATIENCE = Duration.ofMinutes(1);
     /** More than one broadcast carries. */
@@ -27,8 +29,14 @@ class ExitHookTest {
 
     @ParameterizedTest
     @EnumSource
-    void anExitLosesNoWrite(Ending ending, @TempDir Path folder) throws Exception {
-        try (var peer = new MumbaiGossipProtocol("peer", "127.0.0.1", 0)) {
+    void anExitLosesNoWriteAndLeavesNoRegistration(Ending ending, @TempDir Path folder) throws Exception {
+        // This peer does not hide a registration merely because its writer is silent.
+        GossipConfig patient = GossipConfig.builder()
+                .set(Parameter.SUSPECT_TIMEOUT, Duration.ofHours(1))
+                .set(Parameter.FAILURE_TIMEOUT, Duration.ofHours(2))
+                .build();
+        var peer = new MumbaiGossipProtocol("peer", "127.0.0.1", 0, patient);
+        try (AutoCloseable _ = peer::kill) {
             peer.start();
             Path log = folder.resolve("log");
             Process process = new ProcessBuilder(
@@ -54,6 +62,7 @@ class ExitHookTest {
 
             assertEquals(WRITES, peer.getAll("key/").size(), Files.readString(log));
             assertEquals(Ending.OWN_HOOK_WRITES == ending, peer.getClusterData("late") != null);
+            assertEquals(Map.of(), peer.getAll("api/"));
             String saved = Files.readString(folder.resolve("state.json"));
             assertTrue(peer.getAll("").keySet().stream().allMatch(saved::contains));
         }
@@ -72,6 +81,7 @@ class ExitHookTest {
             var node = new MumbaiGossipProtocol("node", "127.0.0.1", 0, config);
             node.start();
             assertTrue(node.awaitLoaded(PATIENCE));
+            node.register("api/early", 1);
 
             for (int i = 0; i < WRITES; i++) {
                 node.setLocalData("key/" + i, "x".repeat(200));
@@ -92,6 +102,7 @@ class ExitHookTest {
             } while (Thread.getAllStackTraces().keySet().stream()
                     .anyMatch(thread -> thread.getName().equals("mumbai-gossip-exit")));
             node.setLocalData("late", 1);
+            node.register("api/late", 1);
         }
     }
 }
