@@ -24,6 +24,7 @@ import org.jspecify.annotations.Nullable;
 final class ChangeQueue<T> {
     static final int CAPACITY = 10_000;
     private static final System.Logger LOGGER = new ShutdownSafeLogger(ChangeQueue.class);
+    private static final ScopedValue<Boolean> IN_LISTENER = ScopedValue.newInstance();
 
     private final RateLimitedLog rejections = new RateLimitedLog(LOGGER, /* pauseSeconds= */ 10);
     private final Executor threads;
@@ -73,6 +74,11 @@ final class ChangeQueue<T> {
         this.executor = executor;
         this.listener = listener;
         this.convert = convert;
+    }
+
+    /** Returns whether this thread is inside a call to a listener, even on the application's executor. */
+    static boolean isInListener() {
+        return IN_LISTENER.isBound();
     }
 
     synchronized void add(Event.Change change) {
@@ -216,7 +222,7 @@ final class ChangeQueue<T> {
 
                 // An interrupt that one callback leaves behind must not abort the next callback.
                 wasInterrupted |= Thread.interrupted();
-                call.run();
+                ScopedValue.where(IN_LISTENER, true).run(call);
             } catch (Throwable e) {
                 // Code written in Kotlin or with Lombok can throw undeclared checked exceptions.
                 reportSkipped(e);

@@ -45,7 +45,7 @@ final class KeyValues {
     }
 
     private void enqueueWrite(Entry entry) {
-        boolean exists = get(entry.key()) != null;
+        boolean exists = peek(entry.key()) != null;
         if (!exists && queued.size() >= config.get(Parameter.MAX_ENTRIES)) {
             throw new RefusedWriteException(entry.key(), new RefusedException(Reason.ENTRY_CAPACITY));
         }
@@ -64,13 +64,13 @@ final class KeyValues {
     }
 
     boolean delete(String key) {
-        requireNonNull(key, "key");
+        awaitKey(key);
         return lifecycle.write((machine, now) -> QueuedWrites.delete(machine, now, key), () -> enqueueDeletion(key));
     }
 
     /** Queues a tombstone if readers see the key, and returns whether they do. */
     private boolean enqueueDeletion(String key) {
-        if (get(key) == null) {
+        if (peek(key) == null) {
             return false;
         }
 
@@ -98,19 +98,37 @@ final class KeyValues {
         queued.add(undated);
     }
 
-    /** Reads the queue first, because a start moves entries from the queue to the node. */
+    /** Returns the entry of a key, or null. A miss waits for a loading node. */
     @Nullable
     Entry get(String key) {
-        Entry entry = queued.get(requireNonNull(key, "key"));
+        awaitKey(key);
+        return peek(key);
+    }
+
+    private void awaitKey(String key) {
+        requireNonNull(key, "key");
+        lifecycle.awaitRead(() -> peek(key) != null);
+    }
+
+    /** Never waits. It reads the queue first, because a start moves entries from the queue to the node. */
+    private @Nullable Entry peek(String key) {
+        Entry entry = queued.get(key);
         if (entry == null) {
             return lifecycle.visibleEntries().get(key);
         }
         return entry.deleted() ? null : entry;
     }
 
-    /** Returns the converted entries whose keys start with a prefix, sorted by key. */
+    /** Returns the converted entries whose keys start with a prefix, sorted by key. It waits for a loading node. */
     <T extends @Nullable Object> Map<String, T> getAll(String prefix, Function<Entry, T> convert) {
-        List<Entry> overlay = below(queued.all(), requireNonNull(prefix, "prefix"));
+        requireNonNull(prefix, "prefix");
+        lifecycle.awaitRead(() -> false);
+        return peekAll(prefix, convert);
+    }
+
+    /** Like {@link #getAll}, but never waits. */
+    <T extends @Nullable Object> Map<String, T> peekAll(String prefix, Function<Entry, T> convert) {
+        List<Entry> overlay = below(queued.all(), prefix);
         Map<String, Entry> entries = new TreeMap<>();
         below(lifecycle.visibleEntries(), prefix).forEach(entry -> entries.put(entry.key(), entry));
         overlay.forEach(entry -> entries.put(entry.key(), entry));

@@ -13,7 +13,7 @@ final class ListenerThreads implements Executor {
     private static final long IDLE_MILLIS = 50;
 
     private final Set<Thread> threads = ConcurrentHashMap.newKeySet();
-    private final Executor pool = new ThreadPoolExecutor(
+    private final ThreadPoolExecutor pool = new ThreadPoolExecutor(
             0, Integer.MAX_VALUE, IDLE_MILLIS, TimeUnit.MILLISECONDS, new SynchronousQueue<>(), this::newThread);
 
     private Thread newThread(Runnable work) {
@@ -34,6 +34,8 @@ final class ListenerThreads implements Executor {
     /** Waits for the threads to exit. A listener may call this, so the caller's thread is skipped. */
     void awaitIdle(long timeoutNanos) {
         long begin = System.nanoTime();
+        // Idle threads exit at once.
+        pool.setKeepAliveTime(0, TimeUnit.MILLISECONDS);
         try {
             for (Thread thread : threads) {
                 if (!thread.equals(Thread.currentThread())) {
@@ -42,6 +44,8 @@ final class ListenerThreads implements Executor {
             }
         } catch (InterruptedException _) {
             Thread.currentThread().interrupt();
+        } finally {
+            pool.setKeepAliveTime(IDLE_MILLIS, TimeUnit.MILLISECONDS);
         }
     }
 }

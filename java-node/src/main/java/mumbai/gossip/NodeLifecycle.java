@@ -10,6 +10,7 @@ import java.util.Collections;
 import java.util.List;
 import java.util.NavigableMap;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BooleanSupplier;
 import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
 import mumbai.gossip.config.Parameter;
@@ -37,7 +38,6 @@ import org.jspecify.annotations.Nullable;
  */
 final class NodeLifecycle {
     private static final System.Logger LOGGER = new BackgroundLogger(MumbaiGossipProtocol.class);
-    private static final long POLL_INTERVAL_MILLIS = 10;
     /** How long a stop waits for listeners that are still running. */
     private static final long LISTENER_GRACE_NANOS = TimeUnit.SECONDS.toNanos(1);
 
@@ -55,6 +55,8 @@ final class NodeLifecycle {
     private final QueuedWrites queued;
     private final Subscriptions subscriptions;
     private final Carryover carryover;
+    /** Whether a read has returned while this run was not loaded. */
+    private final AtomicBoolean hasWarnedOfReads = new AtomicBoolean();
     /** The current or most recent run, or null before the first start. */
     private volatile @Nullable UdpNode node;
     /** The standby of that run. Guarded by the lock. */
@@ -126,6 +128,7 @@ final class NodeLifecycle {
             RunObserver observer = new RunObserver(nodeId, subscriptions, carryover, next, from.events());
             started = launch(from, previous, observer, keyFile, stateFile);
 
+            hasWarnedOfReads.set(false);
             node = started;
             standby = next;
             exitHook = new ExitHook(nodeId, started);
@@ -136,6 +139,10 @@ final class NodeLifecycle {
             if (started == null && stateFile != null) {
                 stateFile.close();
             }
+        }
+
+        if (keyFile != null) {
+            LOGGER.log(System.Logger.Level.INFO, nodeId + ": " + keyFile.describeKeys());
         }
     }
 
@@ -274,7 +281,7 @@ final class NodeLifecycle {
                 return onQueue.getAsBoolean();
             }
 
-            requireActive(current);
+            requireActive(current, "write");
             isWritten = current.call(onMachine);
             hook = requireNonNull(exitHook);
         }
@@ -283,34 +290,63 @@ final class NodeLifecycle {
         return isWritten;
     }
 
-    private void requireActive(UdpNode run) {
+    private void requireActive(UdpNode run, String action) {
         if (run.hasFailed()) {
-            throw new IllegalStateException(
-                    "cannot write because node " + nodeId + " has failed; check the log, and start the node again");
+            throw new IllegalStateException("cannot " + action + " because node " + nodeId
+                    + " has failed; check the log, and start the node again");
         }
         if (!isActive(run)) {
-            throw new IllegalStateException("cannot write because node " + nodeId
+            throw new IllegalStateException("cannot " + action + " because node " + nodeId
                     + " was stopped; finish writing before you stop the node, or start it again");
         }
     }
 
-    boolean awaitLoaded(Duration timeout) throws InterruptedException {
-        long begin = System.nanoTime();
-        long limit = TimeUnit.NANOSECONDS.convert(requireNonNull(timeout, "timeout"));
-        while (true) {
-            UdpNode current = node;
-            if (current == null || !current.isRunning()) {
-                throw new IllegalStateException(
-                        "node " + nodeId + " is not running; call start() before awaitLoaded()");
-            }
+    void flush(Duration timeout) {
+        UdpNode current = node;
+        if (current == null) {
+            throw notRunning("flush()");
+        }
+        requireActive(current, "flush");
 
-            if (current.call((machine, _) -> machine.isLoaded())) {
-                return true;
-            }
-            if (System.nanoTime() - begin >= limit) {
-                return false;
-            }
-            Thread.sleep(POLL_INTERVAL_MILLIS);
+        List<String> unconfirmed = current.flush(timeout);
+        if (!unconfirmed.isEmpty()) {
+            throw new FlushException(unconfirmed);
+        }
+    }
+
+    boolean awaitLoaded(Duration timeout) throws InterruptedException {
+        UdpNode current = node;
+        if (current != null) {
+            current.awaitLoaded(timeout);
+        }
+
+        if (current == null || current.hasEnded()) {
+            throw notRunning("awaitLoaded()");
+        }
+        if (!current.isLoaded() && Thread.interrupted()) {
+            throw new InterruptedException();
+        }
+        return current.isLoaded();
+    }
+
+    private IllegalStateException notRunning(String method) {
+        return new IllegalStateException("node " + nodeId + " is not running; call start() before " + method);
+    }
+
+    /** Makes a read wait for a loading node, unless it {@code hasAnswer}. Must be called without the lock. */
+    void awaitRead(BooleanSupplier hasAnswer) {
+        UdpNode current = node;
+        if (current == null || current.isLoaded()) {
+            return;
+        }
+
+        if (!ChangeQueue.isInListener()) {
+            current.awaitRead(hasAnswer);
+        }
+        if (!current.isLoaded() && !hasAnswer.getAsBoolean() && !hasWarnedOfReads.getAndSet(true)) {
+            LOGGER.log(
+                    System.Logger.Level.WARNING,
+                    nodeId + ": reads can miss keys, because this node has not loaded the cluster's entries yet");
         }
     }
 

@@ -27,7 +27,11 @@ public final class RecordedLog extends Handler implements AutoCloseable {
     }
 
     public boolean contains(String text) {
-        return lines.stream().anyMatch(line -> line.contains(text));
+        return count(text) > 0;
+    }
+
+    public long count(String text) {
+        return lines.stream().filter(line -> line.contains(text)).count();
     }
 
     @Override

@@ -79,6 +79,11 @@ public final class KeyFile {
         return keyring;
     }
 
+    /** Returns the log line that a key rotation waits for. It names only the ids of the keys. */
+    public String describeKeys() {
+        return "loaded encryption keys from " + path + ": " + keyring;
+    }
+
     /**
      * Reads the file again. Calls must be at least a second apart. A new text is used only once two
      * calls in a row have found it, because the file could be half written (MGP1-SEA-013).
@@ -93,7 +98,7 @@ public final class KeyFile {
             if (isStable && !lastText.equals(usedText)) {
                 keyring.replace(lastText);
                 usedText = lastText;
-                LOGGER.log(System.Logger.Level.INFO, "loaded encryption keys from " + path + ": " + keyring);
+                LOGGER.log(System.Logger.Level.INFO, describeKeys());
                 checkComments();
             }
         } catch (IOException | RuntimeException e) {

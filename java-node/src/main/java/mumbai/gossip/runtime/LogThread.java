@@ -56,6 +56,8 @@ final class LogThread {
         Thread idle;
         synchronized (this) {
             idle = lines.isEmpty() ? writer : null;
+            // This ends the thread's wait for another line.
+            notifyAll();
         }
         if (idle != null) {
             idle.join(10 * IDLE_MILLIS);

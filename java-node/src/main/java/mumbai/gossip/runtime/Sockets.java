@@ -23,6 +23,7 @@ final class Sockets implements Closeable {
     private static final int RECEIVE_BUFFER = 1 << 20;
     private static final long CHECK_INTERVAL_NANOS = 1_000_000_000;
     private static final boolean IS_WINDOWS = System.getProperty("os.name", "").startsWith("Windows");
+    private static final boolean IS_LINUX = System.getProperty("os.name", "").equals("Linux");
 
     private final ByteBuffer buffer = ByteBuffer.allocate(MAX_DATAGRAM);
     private final Selector selector;
@@ -76,6 +77,12 @@ final class Sockets implements Closeable {
     /** Where the node listens. */
     InetSocketAddress local() {
         return local;
+    }
+
+    /** Returns the bytes of the receive buffer, as Linux counts them. The JDK reports half of that number there. */
+    long receiveBuffer() throws IOException {
+        long reported = main.getOption(StandardSocketOptions.SO_RCVBUF);
+        return IS_LINUX ? 2 * reported : reported;
     }
 
     /** Sends from this address as soon as this host has it, if the node listens on all addresses. */

@@ -1,0 +1,145 @@
+package mumbai.gossip;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.io.IOException;
+import java.time.Duration;
+import java.time.temporal.ChronoUnit;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
+import java.util.concurrent.FutureTask;
+import mumbai.gossip.runtime.BackgroundLogger;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+/** The calls that wait for a peer: reads of a loading node, and flushes. The node's seed is down at first. */
+@Timeout(value = 60, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+class WaitsTest {
+    private static final Duration FOREVER = ChronoUnit.FOREVER.getDuration();
+    private static final String WARNING = "reads can miss keys";
+
+    private final MumbaiGossipProtocol node = new MumbaiGossipProtocol("node", "127.0.0.1", 0);
+    private MumbaiGossipProtocol seed;
+
+    @BeforeEach
+    void chooseSeed() throws IOException {
+        int port;
+        try (var probe = new MumbaiGossipProtocol("probe", "127.0.0.1", 0)) {
+            probe.start();
+            port = probe.getLocalAddress().getPort();
+        }
+        seed = new MumbaiGossipProtocol("seed", "127.0.0.1", port);
+        node.addNode("seed", "127.0.0.1", port);
+    }
+
+    @AfterEach
+    void killBoth() {
+        node.kill();
+        seed.kill();
+    }
+
+    /** Makes a call in another thread, and returns once that call is waiting. */
+    private static <T> Future<T> waiting(Callable<T> call) throws InterruptedException {
+        FutureTask<T> task = new FutureTask<>(call);
+        Thread thread = Thread.ofPlatform().daemon().start(task);
+        while (thread.getState() != Thread.State.TIMED_WAITING) {
+            assertFalse(task.isDone(), "the call did not wait");
+            Thread.sleep(1);
+        }
+        return task;
+    }
+
+    @Test
+    void missesAndPrefixesWaitForTheLoad() throws Exception {
+        seed.setLocalData("flag/a", 1);
+        seed.setLocalData("old", 1);
+        node.start();
+
+        Future<Integer> read = waiting(() -> node.get("flag/a", Integer.class));
+        Future<Map<String, Integer>> prefix = waiting(() -> node.getAllReadable("flag/", Integer.class));
+        Future<Boolean> deletion = waiting(() -> node.deleteLocalData("old"));
+        seed.start();
+
+        assertEquals(1, read.get());
+        assertEquals(Map.of("flag/a", 1), prefix.get());
+        assertTrue(deletion.get());
+    }
+
+    @Test
+    void aReadEndsWhenItsKeyAppearsAndListenersAndTheStatusNeverWait() throws Exception {
+        CompletableFuture<Map<String, Object>> listened = new CompletableFuture<>();
+        node.watchKeys("", _ -> listened.complete(node.getAll("")));
+        node.start();
+        Future<Object> miss = waiting(() -> node.getClusterData("missing"));
+        Future<Object> read = waiting(() -> node.getClusterData("own"));
+
+        node.setLocalData("own", 1);
+        assertEquals(1, read.get());
+        assertEquals(Map.of("own", 1), listened.get());
+        node.getClusterStatus();
+
+        // The first read is still waiting, so none of these calls has used up the time.
+        node.setLocalData("missing", 2);
+        assertEquals(2, miss.get());
+    }
+
+    @Test
+    void readsGiveUpWithOneWarningIfNoPeerAnswers() throws Exception {
+        try (RecordedLog log = new RecordedLog(MumbaiGossipProtocol.class)) {
+            node.start();
+            assertNull(node.getClusterData("missing"));
+            assertEquals(Map.of(), node.getAll(""));
+
+            BackgroundLogger.flush();
+            assertEquals(1, log.count(WARNING));
+        }
+    }
+
+    @Test
+    void aFlushFailsWithoutAPeerAndReturnsOnceAPeerHasTheWrites() throws Exception {
+        node.setLocalData("b", 1);
+        node.setLocalData("a", 1);
+        assertThrows(IllegalStateException.class, node::flush);
+        node.start();
+
+        FlushException failure = assertThrows(FlushException.class, () -> node.flush(Duration.ofMillis(10)));
+        assertEquals(List.of("a", "b"), failure.keys());
+        assertEquals(
+                "no peer has confirmed 2 of this node's writes yet, such as \"a\"; "
+                        + "check that a peer is running and reachable",
+                failure.getMessage());
+
+        seed.start();
+        node.flush(FOREVER);
+        node.kill();
+        assertEquals(Map.of("a", 1, "b", 1), seed.getAll(""));
+    }
+
+    @Test
+    void anInterruptOrTheEndOfTheNodeEndsAFlush() throws Exception {
+        node.start();
+        node.setLocalData("k", 1);
+        Thread.currentThread().interrupt();
+        assertThrows(FlushException.class, () -> node.flush(FOREVER));
+        assertTrue(Thread.interrupted());
+
+        Future<Object> flush = waiting(Executors.callable(() -> node.flush(FOREVER)));
+        node.kill();
+        assertInstanceOf(
+                FlushException.class,
+                assertThrows(ExecutionException.class, flush::get).getCause());
+        assertThrows(IllegalStateException.class, node::flush);
+    }
+}
