@@ -44,6 +44,7 @@ final class NodeState {
     final Sender sender;
 
     Bootstrap bootstrap;
+
     @Nullable
     LongAbsence longAbsence;
     /** Any thread may read it. */
@@ -216,7 +217,9 @@ final class NodeState {
 
     /** Returns the handoff, while the node is shutting down or a flush is overdue. */
     Optional<Handoff> handoff() {
-        return shutdown instanceof Shutdown.HandingOff(Handoff handoff) ? Optional.of(handoff) : Optional.ofNullable(flushRounds);
+        return shutdown instanceof Shutdown.HandingOff(Handoff handoff)
+                ? Optional.of(handoff)
+                : Optional.ofNullable(flushRounds);
     }
 
     boolean hasLeft() {

@@ -120,7 +120,8 @@ final class Probes {
         Stream<String> peers = members.isAlone()
                 ? seeds.keySet().stream()
                 : members.live().stream().map(member -> member.address);
-        return peers.map(peer -> isPaused(peer, now) ? lastProbe.get(peer).plus(config.halfInterval()) : now)
+        return peers.map(lastProbe::get)
+                .map(last -> last == null ? now : now.max(last.plus(config.halfInterval())))
                 .reduce(Mono::min)
                 .orElse(now);
     }
