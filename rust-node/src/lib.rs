@@ -22,11 +22,12 @@
 //!
 //! let b = Node::builder(Config::new("b", "127.0.0.1:0".parse()?));
 //! let b = b.seed(a.local_addr().to_string()).start().await?;
-//! let mut loads = b.watch_keys("load");
-//! if b.get("load").await?.is_none() {
-//!     loads.next().await;
-//! }
 //! assert_eq!(b.get("load").await?, Some(json!(0.5)));
+//!
+//! // Wait until a peer has the write.
+//! b.try_set("load", json!(0.7)).await?;
+//! b.flush(std::time::Duration::from_secs(5)).await?;
+//! assert_eq!(a.get("load").await?, Some(json!(0.7)));
 //! # Ok(())
 //! # }
 //! ```
@@ -126,12 +127,12 @@
 //!    that it has not found yet.
 //! 2. It is *ready*, or *loaded* ([`Node::loaded`]), once it has stopped finding members. If its first
 //!    peer has only just started too, the node also waits for a sync with an older member. This
-//!    step takes a second or two in a small cluster and longer in a large one. The limit is 30
+//!    step takes a few round trips in a small cluster and longer in a large one. The limit is 30
 //!    gossip intervals, plus ten sync intervals while a sync is bringing entries.
 //!
-//! Wait until the node is ready before you treat a missing key as absent. A node without seeds or
-//! saved members is ready at once, because it starts a new cluster. Give other nodes two seeds,
-//! because a seed that has just restarted may have neither entries nor members yet.
+//! Reads [wait](Node#reads-while-the-node-loads) for both steps, but only for a limited time. A node
+//! without seeds or saved members is ready at once, because it starts a new cluster. Give other
+//! nodes two seeds, because a seed that has just restarted may have neither entries nor members yet.
 //!
 //! # Specification
 //!
@@ -184,8 +185,8 @@ mod token;
 pub use mumbai_gossip_proto::{KeyFileError, protocol, wire};
 pub use protocol::{Config, Event, MemberChange, MemberStatus, State, Status};
 pub use runtime::{
-    Diagnostics, KeyChange, Missed, Node, NodeBuilder, NodeError, StartError, Statistics,
-    StopError, Subscription, TombstoneUsage, WriteError,
+    Diagnostics, FlushError, KeyChange, Missed, Node, NodeBuilder, NodeError, StartError,
+    Statistics, StopError, Subscription, TombstoneUsage, WriteError,
 };
 pub use state_file::StateError;
 

@@ -165,7 +165,7 @@ impl Changes {
 
     /// The entries for a `state` event.
     async fn entries(&mut self) -> Result<Vec<Arc<Entry>>, NodeError> {
-        let visible = self.shared.node.visible_entries(&self.prefix).await?;
+        let visible = self.shared.node.entries_now(&self.prefix).await?;
         let Some(overrides) = &mut self.overrides else { return Ok(visible) };
         *overrides = self.shared.directory.overrides(&self.prefix).await?;
 
@@ -204,7 +204,7 @@ async fn append_override_events(
             continue;
         }
 
-        let visible = node.visible_entry(name).await?;
+        let visible = node.entry_now(name).await?;
         let value_with = |overrides: &Overrides| {
             let served = overrides.get(name).unwrap_or(&visible);
             served.as_ref().map(|entry| entry.value.to_value())

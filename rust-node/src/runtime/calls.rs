@@ -1,5 +1,6 @@
 //! Calls to the machine, which belongs to the node's task.
 
+use std::mem;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use tokio::sync::oneshot;
@@ -7,19 +8,66 @@ use tokio::sync::oneshot;
 use crate::protocol::{Machine, Now};
 
 /// A call that is queued for the task.
-pub(super) type Call = Box<dyn FnOnce(&mut Machine, Now) + Send>;
+pub(super) type Call = Box<dyn FnOnce(&mut Turn<'_>) + Send>;
+
+/// The channel on which a caller gets its result. It is closed if the caller was cancelled.
+pub(super) type Caller<T> = oneshot::Sender<T>;
+
+/// What a call can use during one turn of the task.
+pub(super) struct Turn<'a> {
+    pub(super) machine: &'a mut Machine,
+    pub(super) now: Now,
+    pub(super) postponed: &'a mut Postponed,
+}
+
+/// The calls that wait for the machine to change.
+#[derive(Default)]
+pub(super) struct Postponed {
+    calls: Vec<Call>,
+    /// The earliest of their deadlines, in monotonic milliseconds.
+    pub(super) deadline: Option<u64>,
+    /// Whether a read has given up waiting in this run.
+    pub(super) has_given_up: bool,
+}
+
+impl Turn<'_> {
+    /// Runs a call, and sends its result to the caller.
+    pub(super) fn answer<T>(
+        &mut self,
+        caller: Caller<T>,
+        call: impl FnOnce(&mut Machine, Now) -> T,
+    ) {
+        let result = call(self.machine, self.now);
+        // Sending fails if the caller was cancelled, and otherwise runs the caller's waker.
+        isolate_waker(|| drop(caller.send(result)));
+    }
+
+    /// Runs a call at the end of the next turn, which comes by `deadline`.
+    pub(super) fn postpone(
+        &mut self,
+        deadline: u64,
+        call: impl FnOnce(&mut Turn<'_>) + Send + 'static,
+    ) {
+        let earliest = self.postponed.deadline.get_or_insert(deadline);
+        *earliest = deadline.min(*earliest);
+        self.postponed.calls.push(Box::new(call));
+    }
+
+    /// Runs the postponed calls. Those that must wait longer postpone themselves again.
+    pub(super) fn resume(&mut self) {
+        self.postponed.deadline = None;
+        for call in mem::take(&mut self.postponed.calls) {
+            call(self);
+        }
+    }
+}
 
 /// Returns a call, and the channel on which its result arrives.
 pub(super) fn prepare<T: Send + 'static>(
-    call: impl FnOnce(&mut Machine, Now) -> T + Send + 'static,
+    call: impl FnOnce(&mut Turn<'_>, Caller<T>) + Send + 'static,
 ) -> (Call, oneshot::Receiver<T>) {
-    let (answer, answered) = oneshot::channel();
-    let call = Box::new(move |machine: &mut Machine, now| {
-        let result = call(machine, now);
-        // Sending fails if the caller was cancelled, and otherwise runs the caller's waker.
-        isolate_waker(|| drop(answer.send(result)));
-    });
-    (call, answered)
+    let (caller, answered) = oneshot::channel();
+    (Box::new(move |turn| call(turn, caller)), answered)
 }
 
 /// Runs code that wakes an application's task. A waker is the application's code, so its panic

@@ -19,7 +19,7 @@ const SHOWN_KEY: usize = 256;
 /// The reason why a call failed. A failed call changes nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum NodeError {
-    /// The node has stopped, or is too far into its stop to hand off another write.
+    /// The node has stopped. A write also gets this error once a stop has begun.
     #[error("the node has stopped")]
     Stopped,
     /// The write was refused: the entry is invalid, the store is full, the key to delete does not
@@ -53,6 +53,36 @@ pub(crate) fn explain(reason: Reason) -> &'static str {
         }
         Reason::EntryUnknown => "the key does not exist",
         _ => "peers would skip the entry",
+    }
+}
+
+/// The reason why a [flush](super::Node::flush) failed.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum FlushError {
+    /// The node had already stopped, or was killed during the flush.
+    #[error("the node has stopped")]
+    Stopped,
+    /// No peer confirmed some writes in time. A running node keeps delivering them.
+    #[error(
+        "no peer has confirmed {} of this node's writes yet, such as {}; check that a peer is \
+         running and reachable",
+        keys.len(),
+        Value::from(keys.first().cloned())
+    )]
+    Unconfirmed {
+        /// The sorted keys of those writes and deletions.
+        keys: Vec<String>,
+    },
+}
+
+impl FlushError {
+    /// Returns the sorted keys that no peer has confirmed, or none if the node has stopped.
+    pub fn keys(&self) -> &[String] {
+        match self {
+            Self::Unconfirmed { keys } => keys,
+            Self::Stopped => &[],
+        }
     }
 }
 

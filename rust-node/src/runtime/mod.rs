@@ -14,16 +14,19 @@ mod socket;
 mod subscription;
 mod task;
 mod traffic;
+mod waits;
 mod workers;
 
 #[cfg(feature = "node-cli")]
 pub(crate) use error::{Attempt, explain as explain_refusal};
+#[cfg(feature = "cli")]
+pub(crate) use node::delete;
 pub(crate) use rate_limit::Interval;
 #[cfg(feature = "node-cli")]
 pub(crate) use seeds::{check_seed_names, is_host_name};
 pub(crate) use workers::Worker;
 
 pub use builder::{NodeBuilder, StartError};
-pub use error::{NodeError, StopError, WriteError};
+pub use error::{FlushError, NodeError, StopError, WriteError};
 pub use node::{Diagnostics, Node, Statistics, TombstoneUsage};
 pub use subscription::{KeyChange, Missed, Subscription};

@@ -115,7 +115,7 @@ impl Tracker {
                 break;
             }
             if self.need == Need::Reload {
-                self.catalog.reload(&self.node.visible_entries("").await?);
+                self.catalog.reload(&self.node.entries_now("").await?);
             }
             self.survey().await?;
             self.need = Need::Nothing;

@@ -8,6 +8,7 @@ mod shutdown;
 #[cfg(target_os = "linux")]
 mod thread_shortage;
 mod values;
+mod waits;
 
 use std::net::UdpSocket;
 use std::time::Duration;

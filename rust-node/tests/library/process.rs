@@ -148,6 +148,21 @@ fn a_stop_that_gives_up_warns_of_lost_writes() {
 }
 
 #[test]
+fn reads_give_up_with_one_warning_if_no_seed_answers() {
+    in_own_process(async || {
+        capture_log();
+        let (node, _seed) = start_with_silent_seed().await;
+        assert_eq!(node.get("unsent").await, Ok(Some(json!(1))));
+        assert!(!log().contains("reads can miss keys"), "{}", log());
+
+        assert_eq!(soon(node.get("absent")).await, Ok(None));
+        assert_eq!(soon(node.entries("")).await.unwrap().len(), 1);
+        assert_eq!(log().matches("reads can miss keys").count(), 1, "{}", log());
+        node.kill().await;
+    });
+}
+
+#[test]
 fn the_log_names_library_options_instead_of_flags() {
     in_own_process(async || {
         capture_log();

@@ -10,47 +10,6 @@ use serde_json::json;
 use crate::{config, soon, start, start_with_silent_seed, until};
 
 #[tokio::test]
-async fn a_write_during_stop_is_either_handed_off_or_refused() {
-    let peer = start().await;
-    let node = Node::builder(config("b")).seed(peer.local_addr().to_string());
-    let node = node.start().await.unwrap();
-    soon(node.loaded()).await.unwrap();
-    node.try_set("before", json!(1)).await.unwrap();
-
-    let write = async {
-        let mut accepted = Vec::new();
-        for key in (0..50).map(|number| format!("during/{number:02}")) {
-            match node.try_set(&key, json!(1)).await {
-                Ok(()) => accepted.push(key),
-                Err(error) => assert_eq!(error.kind, NodeError::Stopped),
-            }
-        }
-        accepted
-    };
-
-    let stop = node.stop_confirmed(Duration::MAX);
-    let (is_confirmed, accepted) = soon(async { tokio::join!(biased; stop, write) }).await;
-    assert!(is_confirmed);
-    assert!(!accepted.is_empty());
-    until(async || peer.entries("during/").await.unwrap().keys().eq(&accepted)).await;
-}
-
-#[tokio::test]
-async fn a_registration_during_stop_ends_like_the_earlier_ones() {
-    let (node, _seed) = start_with_silent_seed().await;
-    let register = async {
-        node.get("unsent").await.unwrap();
-        node.try_register("service", json!(1)).await.unwrap();
-        node.get("service").await
-    };
-    tokio::select! {
-        biased;
-        _ = node.stop() => panic!("the node did not wait for its seed"),
-        value = register => assert_eq!(value, Ok(None)),
-    }
-}
-
-#[tokio::test]
 async fn extreme_durations_saturate() {
     let mut config = config("a");
     let max = 1 << 52;
@@ -75,13 +34,13 @@ async fn extreme_durations_saturate() {
 }
 
 #[tokio::test]
-async fn calls_work_during_stop_and_the_shortest_timeout_applies() {
+async fn a_stop_refuses_writes_while_reads_work_and_the_shortest_timeout_applies() {
     let (node, _seed) = start_with_silent_seed().await;
     let mut patient = pin!(node.stop());
 
     let calls = async {
-        node.try_set("k", json!(1)).await.unwrap();
-        assert_eq!(node.get("k").await, Ok(Some(json!(1))));
+        assert_eq!(node.try_set("k", json!(1)).await.unwrap_err().kind, NodeError::Stopped);
+        assert_eq!(node.get("unsent").await, Ok(Some(json!(1))));
     };
     tokio::select! {
         biased;
@@ -94,7 +53,7 @@ async fn calls_work_during_stop_and_the_shortest_timeout_applies() {
     let (_, read) = soon(async { tokio::join!(biased; impatient, node.get("k")) }).await;
     assert_eq!(read, Err(NodeError::Stopped));
 
-    assert_eq!(soon(patient).await.unwrap_err().keys(), ["k", "unsent"]);
+    assert_eq!(soon(patient).await.unwrap_err().keys(), ["unsent"]);
     assert!(!soon(node.stop_confirmed(Duration::MAX)).await);
 }
 
@@ -113,21 +72,6 @@ async fn a_stop_without_waiting_still_saves_the_state_and_tells_the_peers() {
 
     peer.kill().await;
     assert_eq!(builder.start().await.unwrap().get("k").await, Ok(Some(json!(1))));
-}
-
-#[tokio::test]
-async fn a_stop_refuses_writes_that_come_too_late_while_reads_keep_working() {
-    let (node, _seed) = start_with_silent_seed().await;
-    let write = async {
-        until(async || node.try_set("k", json!(1)).await.is_err()).await;
-        node.get("k").await
-    };
-    tokio::select! {
-        biased;
-        _ = node.stop() => panic!("the node accepted writes until it left"),
-        value = write => assert_eq!(value, Ok(Some(json!(1)))),
-    }
-    node.kill().await;
 }
 
 #[tokio::test]

@@ -1,0 +1,56 @@
+//! Calls that wait on the node's task: for the load, or for a peer's confirmation.
+
+use super::calls::{Caller, Turn};
+use crate::protocol::{FlushId, Machine, Now};
+
+/// Runs a call that could miss keys on a loading node. It waits until it `finds` what it needs, the
+/// node is ready, or waiting is no longer worthwhile.
+pub(super) fn read<T: Send + 'static>(
+    turn: &mut Turn<'_>,
+    caller: Caller<T>,
+    finds: impl Fn(&Machine) -> bool + Send + 'static,
+    call: impl FnOnce(&mut Machine, Now) -> T + Send + 'static,
+) {
+    let can_miss = !turn.machine.is_loaded() && !finds(turn.machine);
+    let deadline = turn.machine.reads_wait_until();
+    if can_miss && turn.machine.accepts_writes() && turn.now.mono < deadline {
+        return turn.postpone(deadline, move |turn| {
+            // A deletion must not take effect long after its caller has given up.
+            if !caller.is_closed() {
+                read(turn, caller, finds, call);
+            }
+        });
+    }
+
+    if can_miss && !turn.postponed.has_given_up {
+        turn.postponed.has_given_up = true;
+        tracing::warn!(
+            "reads can miss keys, because this node has not loaded the cluster's entries yet"
+        );
+    }
+    turn.answer(caller, call);
+}
+
+/// Answers once the node is ready.
+pub(super) fn loaded(turn: &mut Turn<'_>, caller: Caller<()>) {
+    if turn.machine.is_loaded() || caller.is_closed() {
+        turn.answer(caller, |_, _| ());
+    } else {
+        turn.postpone(u64::MAX, move |turn| loaded(turn, caller));
+    }
+}
+
+/// Ends a flush once it is done or can wait no longer, and answers with the unconfirmed keys.
+pub(super) fn flushed(
+    turn: &mut Turn<'_>,
+    caller: Caller<Vec<String>>,
+    flush: FlushId,
+    deadline: u64,
+) {
+    let is_over = turn.now.mono >= deadline || turn.machine.has_left() || caller.is_closed();
+    if is_over || turn.machine.is_flushed(flush) {
+        turn.answer(caller, |machine, _| machine.end_flush(flush));
+    } else {
+        turn.postpone(deadline, move |turn| flushed(turn, caller, flush, deadline));
+    }
+}
