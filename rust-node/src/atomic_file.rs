@@ -13,21 +13,9 @@ pub(crate) struct Replacement {
 }
 
 impl Replacement {
-    /// Creates an empty file at `path`. On Unix, its permissions are `mode` minus the umask.
-    ///
-    /// Whatever is at `path` is unlinked rather than opened, because it may be a link to a file
-    /// that must not be overwritten.
+    /// Creates the temporary file with [`create_anew`].
     pub(crate) fn create(path: PathBuf, mode: u32) -> io::Result<Self> {
-        // If the path is still taken after this, `create_new` reports it.
-        let _ = fs::remove_file(&path);
-
-        let mut options = File::options();
-        #[cfg(unix)]
-        std::os::unix::fs::OpenOptionsExt::mode(&mut options, mode);
-        #[cfg(not(unix))]
-        let _ = mode;
-        let file = options.write(true).create_new(true).open(&path)?;
-        Ok(Self { file, path })
+        Ok(Self { file: create_anew(&path, mode)?, path })
     }
 
     pub(crate) fn file(&self) -> &File {
@@ -39,10 +27,8 @@ impl Replacement {
         self.file.sync_all()?;
         fs::rename(&self.path, target)?;
 
-        // The rename is durable once the directory is flushed. Windows and some network file
-        // systems cannot do that, and the file has been replaced either way.
         let directory = target.parent().filter(|parent| !parent.as_os_str().is_empty());
-        let _ = File::open(directory.unwrap_or(Path::new("."))).and_then(|file| file.sync_all());
+        sync_directory(directory.unwrap_or(Path::new(".")));
         Ok(())
     }
 }
@@ -52,4 +38,25 @@ impl Drop for Replacement {
         // After a commit there is nothing left to remove.
         let _ = fs::remove_file(&self.path);
     }
+}
+
+/// Creates an empty file at `path`. On Unix, its permissions are `mode` minus the umask.
+///
+/// Whatever is at `path` is unlinked rather than opened, because it may be a link to a file that
+/// must not be overwritten.
+pub(crate) fn create_anew(path: &Path, mode: u32) -> io::Result<File> {
+    // If the path is still taken after this, `create_new` reports it.
+    let _ = fs::remove_file(path);
+
+    let mut options = File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, mode);
+    #[cfg(not(unix))]
+    let _ = mode;
+    options.append(true).create_new(true).open(path)
+}
+
+/// Makes the names in a directory durable. Windows and some network file systems cannot do that.
+pub(crate) fn sync_directory(directory: &Path) {
+    let _ = File::open(directory).and_then(|file| file.sync_all());
 }

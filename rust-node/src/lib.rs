@@ -173,7 +173,9 @@ mod secrets;
 mod services;
 mod state_file;
 mod state_format;
+mod state_journal;
 mod state_lock;
+mod state_saver;
 #[cfg(feature = "node-cli")]
 mod terminal;
 #[cfg(feature = "node-cli")]

@@ -2,34 +2,27 @@
 //!
 //! | File in the state directory | Purpose |
 //! |---|---|
-//! | `state.json` | The last complete state |
-//! | `state.json.new` | The next state, while it is being written |
+//! | `state.json` | The last snapshot, which `state_saver.rs` takes |
+//! | `journal.N` | The entries that were stored since then (`state_journal.rs`) |
+//! | `state.json.new` | The next snapshot, while it is being written |
 //! | `state.json.invalid`, `state.json.invalid.2`, … | Files that were damaged in whole or in part |
 //! | `lock` | Keeps other nodes out (`state_lock.rs`) |
 
 use std::fs::{self, TryLockError};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
-use std::time::{Duration, Instant, SystemTime};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use mumbai_gossip_proto::internal::shell_advice;
 use thiserror::Error;
 
 use crate::atomic_file::Replacement;
-use crate::protocol::{Machine, Snapshot};
-use crate::runtime::{Interval, Worker};
+use crate::protocol::Snapshot;
 use crate::state_format::{self, Content, Fields, VERSION};
+use crate::state_journal::{Chain, Journal, Sequel};
 use crate::state_lock::{FILE_MODE, StateLock};
 use crate::wire::Reason;
-
-/// The minimum time between two writes.
-const INTERVAL: Duration = Duration::from_secs(1);
-/// A large file is written less often: the pause is this many times as long as the last write.
-const PAUSE_FACTOR: u32 = 20;
-/// The longest pause between two writes.
-const MAX_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The reason why a state directory cannot be used.
 #[derive(Debug, Error)]
@@ -121,56 +114,61 @@ fn remedy(why: &io::Error) -> &'static str {
 /// A node's `state.json`. It is replaced atomically, so a crash leaves the last complete file.
 #[derive(Debug)]
 pub(crate) struct StateFile {
+    directory: PathBuf,
     path: PathBuf,
     cluster: String,
-    /// The state that this run last wrote.
-    written: Option<Snapshot>,
-    /// Whether the file is still damaged, and an empty store must not replace it, because the node
-    /// has not synced.
-    awaits_sync: bool,
-    lock: StateLock,
+    lock: Arc<StateLock>,
     /// Until when the previous run lasted, as the lock file showed before this run touched it.
     last_run: Option<SystemTime>,
 }
 
-/// The state of a running node, on its way to the file.
-pub(crate) struct Save {
-    snapshot: Snapshot,
-    is_synchronized: bool,
-}
-
-impl Save {
-    pub(crate) fn of(machine: &Machine) -> Self {
-        Self { snapshot: machine.snapshot(), is_synchronized: machine.is_synchronized() }
-    }
-}
-
 /// What a node finds in its state directory.
-pub(crate) enum Found {
-    Nothing,
-    State(Snapshot),
-    /// The node must sync with a peer before it is ready.
-    Damaged,
+pub(crate) struct Found {
+    /// The last snapshot, with the entries of its journals.
+    pub(crate) state: Option<Snapshot>,
+    /// Whether the node must sync with a peer before it is ready.
+    pub(crate) is_damaged: bool,
+    chain: Chain,
 }
 
 impl Found {
-    pub(crate) fn into_snapshot(self) -> Option<Snapshot> {
-        match self {
-            Self::State(snapshot) => Some(snapshot),
-            Self::Nothing | Self::Damaged => None,
-        }
+    fn nothing() -> Self {
+        Self { state: None, is_damaged: false, chain: Chain::empty() }
+    }
+
+    fn intact(directory: &Path, content: Content<'_>) -> Result<Self, StateError> {
+        let Content { mut snapshot, journal, .. } = content;
+        let chain = match journal {
+            Some(first) => Chain::starting_at(directory, first)?,
+            None => Chain::empty(),
+        };
+        chain.replay(directory, &mut snapshot.entries)?;
+        Ok(Self { state: Some(snapshot), is_damaged: false, chain })
+    }
+
+    /// The journals still have the latest writes, which no peer may have.
+    fn damaged(directory: &Path) -> Result<Self, StateError> {
+        let mut snapshot = Snapshot { updated: 0, members: Vec::new(), entries: Vec::new() };
+        let chain = Chain::all(directory)?;
+        chain.replay(directory, &mut snapshot.entries)?;
+        Ok(Self { state: Some(snapshot), is_damaged: true, chain })
+    }
+}
+
+impl Drop for StateFile {
+    fn drop(&mut self) {
+        self.lock.close();
     }
 }
 
 impl StateFile {
     fn unlocked(directory: &Path, cluster: &str) -> Self {
         warn_if_unexpanded(directory);
-        let lock = StateLock::new(directory);
+        let lock = Arc::new(StateLock::new(directory));
         Self {
+            directory: directory.to_owned(),
             path: directory.join("state.json"),
             cluster: cluster.to_owned(),
-            written: None,
-            awaits_sync: false,
             last_run: lock.last_run(),
             lock,
         }
@@ -178,7 +176,7 @@ impl StateFile {
 
     /// Creates the directory if it is missing, and keeps other nodes from using it.
     pub(crate) fn open(directory: &Path, cluster: &str) -> Result<Self, StateError> {
-        let mut file = Self::unlocked(directory, cluster);
+        let file = Self::unlocked(directory, cluster);
         let locked = match file.lock.acquire() {
             Err(TryLockError::Error(why)) if is_survivable(&why, &file.path) => {
                 file.lock.acquire_without_writing()
@@ -187,8 +185,22 @@ impl StateFile {
         };
         locked.map_err(|error| StateError::of_lock(directory, error))?;
 
-        file.lock.touch();
+        file.touch();
         Ok(file)
+    }
+
+    /// Records that the node is still running.
+    pub(crate) fn touch(&self) {
+        self.lock.touch();
+    }
+
+    pub(crate) fn exists(&self) -> bool {
+        self.path.exists()
+    }
+
+    /// Opens the journal that continues what [`read`](Self::read) has found.
+    pub(crate) fn open_journal(&self, found: &Found) -> Journal {
+        Journal::open(&self.directory, Arc::clone(&self.lock), &found.chain)
     }
 
     fn access(&self, why: io::Error) -> StateError {
@@ -198,25 +210,23 @@ impl StateFile {
     /// Reads the last state. A damaged file is renamed if the node has another seed node to recover
     /// from. Invalid entries and members are skipped, and a copy of their file is kept.
     pub(crate) fn read(
-        &mut self,
+        &self,
         has_other_seed: impl FnOnce() -> io::Result<bool>,
     ) -> Result<Found, StateError> {
-        let Some(text) = read_text(&self.path)? else { return Ok(Found::Nothing) };
-        let Some(Content { snapshot, skipped, .. }) = parse(&self.path, &text, &self.cluster)?
-        else {
+        let Some(text) = read_text(&self.path)? else { return Ok(Found::nothing()) };
+        let Some(content) = parse(&self.path, &text, &self.cluster)? else {
             let cause = check_recovery(&self.path, &text, has_other_seed)?;
             self.set_aside(&text, &cause)?;
-            self.awaits_sync = true;
-            return Ok(Found::Damaged);
+            return Found::damaged(&self.directory);
         };
 
-        if let Some(skipped) = describe_skipped(&self.path, &skipped) {
+        if let Some(skipped) = describe_skipped(&self.path, &content.skipped) {
             // Keep a copy, because the next write omits the skipped items.
             let copy = self.free_name_for_copy();
             self.replace(&copy, |file| file.write_all(&text)).map_err(|why| self.access(why))?;
             tracing::warn!("{skipped}; saved a copy of the file as {}", copy.display());
         }
-        Ok(Found::State(snapshot))
+        Found::intact(&self.directory, content)
     }
 
     /// Moves a damaged file's content to another name. An empty file takes its place, which counts
@@ -259,61 +269,39 @@ impl StateFile {
         copy
     }
 
-    /// Warns if the node was down for longer than tombstones live, so it may have missed deletions.
-    pub(crate) fn check_age(&self, snapshot: &Snapshot, retention: Duration) {
+    /// Returns whether the node was down for longer than tombstones live, and has restored keys
+    /// whose deletions it may have missed. Warns if so.
+    pub(crate) fn check_age(&self, found: &Found, retention: Duration) -> bool {
         // An error means that the clock was corrected.
         let away = self.last_run.and_then(|time| time.elapsed().ok()).unwrap_or_default();
-        if away > retention && snapshot.entries.iter().any(|entry| !entry.deleted) {
+        let mut entries = found.state.iter().flat_map(|state| &state.entries);
+        let may_be_outdated = away > retention && entries.any(|entry| !entry.deleted);
+        if may_be_outdated {
             tracing::warn!(
-                "this node was down for {} hours, so it may serve keys that were deleted in the \
-                 meantime until a peer has synced with it; if no peer remembers a deletion, delete \
-                 that key again",
+                "this node was down for {} hours, so it waits for any peers to send the deletions \
+                 that it has missed; if no peer remembers a deletion, delete that key again",
                 away.as_secs() / 3600
             );
         }
+        may_be_outdated
     }
 
-    /// Saves the state of a node that is starting. Fails only if the directory is unusable.
-    pub(crate) fn write_first(&mut self, snapshot: Snapshot) -> Result<(), StateError> {
-        match self.write(snapshot) {
-            Err(StateError::Access { path, why }) if is_survivable(&why, &self.path) => {
-                let error = StateError::Access { path, why };
-                tracing::warn!("{error}; starting anyway and retrying");
-                Ok(())
-            }
-            result => result,
-        }
+    /// Whether a node may start although its first [`write`](Self::write) has failed.
+    pub(crate) fn survives(&self, error: &StateError) -> bool {
+        matches!(error, StateError::Access { why, .. } if is_survivable(why, &self.path))
     }
 
-    /// Replaces the file if the state has changed.
-    fn write_if_changed(&mut self, save: Save) -> Result<(), StateError> {
-        if self.written.as_ref() == Some(&save.snapshot) { Ok(()) } else { self.save(save) }
-    }
+    /// Replaces the snapshot, and returns its size in bytes.
+    pub(crate) fn write(&self, snapshot: &Snapshot, sequel: &Sequel) -> Result<u64, StateError> {
+        self.lock.keep().ok_or_else(|| StateError::InUse(self.directory.clone()))?;
 
-    fn save(&mut self, save: Save) -> Result<(), StateError> {
-        if save.is_synchronized {
-            self.awaits_sync = false;
-        }
-        self.write(save.snapshot)
-    }
-
-    fn write(&mut self, snapshot: Snapshot) -> Result<(), StateError> {
-        if self.awaits_sync && snapshot.entries.is_empty() {
-            return Ok(());
-        }
-
-        // The directory may have been removed, and another node may have taken its place.
-        match self.lock.acquire() {
-            // A lock file that cannot be created is no reason to lose the state.
-            Ok(()) | Err(TryLockError::Error(_)) => {}
-            Err(error) => return Err(StateError::of_lock(&self.path.with_file_name(""), error)),
-        }
-
-        self.replace(&self.path, |file| state_format::encode(&self.cluster, &snapshot, file))
-            .map_err(|why| self.access(why))?;
-        self.written = Some(snapshot);
-        self.awaits_sync = false;
-        Ok(())
+        // Replaying only the beginning of a reused journal would undo a part of the snapshot.
+        let synced = sequel.reused.as_ref().map_or(Ok(()), |journal| journal.sync_data());
+        let encode = |file: &mut dyn Write| {
+            state_format::encode(&self.cluster, snapshot, sequel.number, file)
+        };
+        synced.and_then(|()| self.replace(&self.path, encode)).map_err(|why| self.access(why))?;
+        Ok(fs::metadata(&self.path).map_or(0, |file| file.len()))
     }
 
     /// Atomically replaces a file in the state directory.
@@ -349,7 +337,13 @@ pub(crate) fn inspect(
 
     let Some(text) = read_text(path)? else { return Ok(None) };
     // A node does not start unless it can keep an invalid file under another name.
-    let Some(Content { snapshot, skipped, .. }) = parse(path, &text, cluster)? else {
+    let found = if let Some(content) = parse(path, &text, cluster)? {
+        if let Some(skipped) = describe_skipped(path, &content.skipped) {
+            check_writable(directory).map_err(access)?;
+            tracing::warn!("{skipped}");
+        }
+        Found::intact(directory, content)?
+    } else {
         let cause = check_recovery(path, &text, has_other_seed)?;
         if !text.is_empty() {
             check_writable(directory).map_err(access)?;
@@ -358,16 +352,11 @@ pub(crate) fn inspect(
             "{} is damaged, so the node would recover from its peers: {cause}",
             path.display()
         );
-        return Ok(None);
+        Found::damaged(directory)?
     };
 
-    if let Some(skipped) = describe_skipped(path, &skipped) {
-        check_writable(directory).map_err(access)?;
-        tracing::warn!("{skipped}");
-    }
-
-    file.check_age(&snapshot, retention);
-    Ok(Some(snapshot))
+    file.check_age(&found, retention);
+    Ok(found.state)
 }
 
 /// Checks that the directory, or else its nearest existing parent, is a writable directory.
@@ -392,7 +381,7 @@ fn check_access(path: &Path) -> io::Result<()> {
 }
 
 /// `None` if there is no file.
-fn read_text(path: &Path) -> Result<Option<Vec<u8>>, StateError> {
+pub(crate) fn read_text(path: &Path) -> Result<Option<Vec<u8>>, StateError> {
     match fs::read(path) {
         Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(None),
         read => read.map(Some).map_err(|why| StateError::Access { path: path.to_owned(), why }),
@@ -471,64 +460,4 @@ fn warn_if_unexpanded(directory: &Path) {
 fn is_survivable(error: &io::Error, state: &Path) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
         || state.is_file()
-}
-
-/// Saves the node's state whenever it changes, and blocks until the node stops. A node that stops
-/// cleanly sends its final state through `last`. Returns the result of saving that state, or `None`
-/// if there was none.
-pub(crate) fn follow(
-    mut file: StateFile,
-    worker: &Worker,
-    last: &Receiver<Save>,
-    failures: &AtomicU64,
-) -> Option<Result<(), StateError>> {
-    let mut warnings = Interval::new(60);
-    let mut touches = Interval::new(60);
-    let mut pause = INTERVAL;
-    // The revision of the last snapshot. A failed write clears it, so that the write is retried.
-    let mut seen = None;
-
-    loop {
-        let save = match last.recv_timeout(pause) {
-            Ok(save) => return Some(save_last(&mut file, save)),
-            Err(RecvTimeoutError::Disconnected) => return None,
-            Err(RecvTimeoutError::Timeout) => state_if_changed(worker, &mut seen),
-        };
-
-        let begin = Instant::now();
-        if touches.begin() {
-            file.lock.touch();
-        }
-
-        if let Some(Err(why)) = save.map(|save| file.write_if_changed(save)) {
-            seen = None;
-            failures.fetch_add(1, Ordering::Relaxed);
-            if warnings.begin() {
-                tracing::warn!("{why}; retrying");
-            }
-        }
-        pause = (begin.elapsed() * PAUSE_FACTOR).clamp(INTERVAL, MAX_INTERVAL);
-    }
-}
-
-/// Saves even an unchanged state, because the file may have been removed since the previous save.
-fn save_last(file: &mut StateFile, save: Save) -> Result<(), StateError> {
-    file.lock.touch();
-    file.save(save).inspect_err(|why| {
-        tracing::error!("{why}; the latest changes were not saved");
-    })
-}
-
-/// Returns the node's state if its revision differs from `seen`, and updates `seen`.
-fn state_if_changed(worker: &Worker, seen: &mut Option<(u64, bool)>) -> Option<Save> {
-    let before = *seen;
-    let changed = worker.call(move |machine, _| {
-        // A sync that brings no entries also lets the node replace a damaged file.
-        let revision = (machine.revision(), machine.is_synchronized());
-        (Some(revision) != before).then(|| (revision, Save::of(machine)))
-    });
-
-    let (revision, save) = changed.flatten()?;
-    *seen = Some(revision);
-    Some(save)
 }

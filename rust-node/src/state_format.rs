@@ -12,7 +12,12 @@ use crate::wire::{Entry, Reason};
 /// The version of the format.
 pub(crate) const VERSION: u64 = 1;
 
-pub(crate) fn encode(cluster: &str, snapshot: &Snapshot, file: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn encode(
+    cluster: &str,
+    snapshot: &Snapshot,
+    journal: u64,
+    file: &mut dyn Write,
+) -> io::Result<()> {
     write!(file, r#"{{"cluster":"{cluster}","entries":{{"#)?;
     let mut comma = "";
     for entry in &snapshot.entries {
@@ -23,13 +28,16 @@ pub(crate) fn encode(cluster: &str, snapshot: &Snapshot, file: &mut dyn Write) -
     let members: Vec<_> = snapshot.members.iter().map(|address| format!("\"{address}\"")).collect();
     let members = members.join(",");
     let updated = snapshot.updated;
-    writeln!(file, r#"}},"members":[{members}],"updated":{updated},"version":{VERSION}}}"#)
+    write!(file, r#"}},"journal":{journal},"#)?;
+    writeln!(file, r#""members":[{members}],"updated":{updated},"version":{VERSION}}}"#)
 }
 
 /// The valid contents of a state file.
 pub(crate) struct Content<'a> {
     pub(crate) cluster: String,
     pub(crate) snapshot: Snapshot,
+    /// The first journal that follows the snapshot, if the file names one.
+    pub(crate) journal: Option<u64>,
     /// The keys of invalid entries and the invalid members, as in the text.
     pub(crate) skipped: Vec<(&'a str, Reason)>,
     /// Whether the file has entries, and all of them are invalid.
@@ -60,8 +68,12 @@ impl<'a> Fields<'a> {
         parse_value(self.text(name)?, 0).ok()
     }
 
+    fn positive_integer(&self, name: &str) -> Option<u64> {
+        self.value(name)?.as_integer().filter(|number| *number > 0)
+    }
+
     pub(crate) fn version(&self) -> Option<u64> {
-        self.value("version")?.as_integer().filter(|version| *version > 0)
+        self.positive_integer("version")
     }
 
     /// Returns `None` if a field is missing, repeated or invalid.
@@ -94,6 +106,7 @@ impl<'a> Fields<'a> {
         let updated = self.value("updated")?.as_integer()?;
         let cluster = self.value("cluster")?.as_str()?.to_owned();
         let snapshot = Snapshot { updated, members, entries };
-        Some(Content { cluster, snapshot, skipped, has_lost_all_entries })
+        let journal = self.positive_integer("journal");
+        Some(Content { cluster, snapshot, journal, skipped, has_lost_all_entries })
     }
 }

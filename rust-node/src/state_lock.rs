@@ -6,6 +6,7 @@
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
 /// The store can hold secrets, so only the node's user may read the files that the node creates.
@@ -13,16 +14,27 @@ pub(crate) const FILE_MODE: u32 = 0o600;
 #[cfg(unix)]
 const DIRECTORY_MODE: u32 = 0o700;
 
-/// The lock of one directory. It is held from [`acquire`](Self::acquire) until it is dropped.
+/// The lock of one directory. It is held from [`acquire`](Self::acquire) until it is closed.
 #[derive(Debug)]
 pub(crate) struct StateLock {
     path: PathBuf,
-    file: Option<File>,
+    holding: Mutex<Holding>,
+}
+
+#[derive(Debug, Default)]
+struct Holding {
+    file: Option<Locked>,
+    /// Whether this node has given up the directory for good.
+    is_closed: bool,
 }
 
 impl StateLock {
     pub(crate) fn new(directory: &Path) -> Self {
-        Self { path: directory.join("lock"), file: None }
+        Self { path: directory.join("lock"), holding: Mutex::default() }
+    }
+
+    fn holding(&self) -> MutexGuard<'_, Holding> {
+        self.holding.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// When a node last ran in the directory. Ask before acquiring the lock.
@@ -32,7 +44,8 @@ impl StateLock {
 
     /// Records that the node is still running.
     pub(crate) fn touch(&self) {
-        let Some(file) = &self.file else { return };
+        let holding = self.holding();
+        let Some(Locked(file)) = &holding.file else { return };
         if let Err(why) = file.set_modified(SystemTime::now()) {
             tracing::debug!(%why, "cannot set the time of the lock file");
         }
@@ -40,19 +53,39 @@ impl StateLock {
 
     /// Creates the directory and the lock file if they are missing, and takes the lock. Does nothing
     /// if this node holds the lock, unless the lock file has been removed since.
-    pub(crate) fn acquire(&mut self) -> Result<(), TryLockError> {
-        if self.file.as_ref().is_some_and(|file| is_at(file, &self.path)) {
+    pub(crate) fn acquire(&self) -> Result<(), TryLockError> {
+        let mut holding = self.holding();
+        if holding.is_closed {
+            return Err(TryLockError::WouldBlock);
+        }
+        if holding.file.as_ref().is_some_and(|Locked(file)| is_at(file, &self.path)) {
             return Ok(());
         }
 
-        self.release();
+        holding.file = None;
         let file = self.create().map_err(TryLockError::Error)?;
-        self.lock(file, Access::Write)
+        // The other node may exit, but its state must not be overwritten even then.
+        let locked = Locked::new(file, Access::Write).inspect_err(|_| holding.is_closed = true);
+        holding.file = Some(locked?);
+        Ok(())
     }
 
     /// Takes the lock in a directory that cannot be written, if the directory has a lock file.
-    pub(crate) fn acquire_without_writing(&mut self) -> Result<(), TryLockError> {
-        File::open(&self.path).map_or(Ok(()), |file| self.lock(file, Access::Read))
+    pub(crate) fn acquire_without_writing(&self) -> Result<(), TryLockError> {
+        if let Ok(file) = File::open(&self.path) {
+            self.holding().file = Some(Locked::new(file, Access::Read)?);
+        }
+        Ok(())
+    }
+
+    /// Takes the lock again if its file or directory was removed. Returns whether the directory is
+    /// still this node's. A lock file that cannot be created is no reason to lose the state.
+    pub(crate) fn keep(&self) -> bool {
+        !matches!(self.acquire(), Err(TryLockError::WouldBlock))
+    }
+
+    pub(crate) fn close(&self) {
+        *self.holding() = Holding { file: None, is_closed: true };
     }
 
     /// Opens the lock file without creating or truncating any file through a link.
@@ -72,35 +105,42 @@ impl StateLock {
             created => created,
         }
     }
+}
 
-    fn lock(&mut self, file: File, access: Access) -> Result<(), TryLockError> {
-        let locked = file.try_lock().and_then(|()| set_record_lock(&file, access));
-        self.file = Some(file);
-        match locked {
+/// A lock file, with the locks that its file system supports.
+#[derive(Debug)]
+struct Locked(File);
+
+impl Locked {
+    /// Fails only if another node holds a lock.
+    fn new(file: File, access: Access) -> Result<Self, TryLockError> {
+        let locked = Self(file);
+        let file = &locked.0;
+        let result = file.try_lock().and_then(|()| match set_record_lock(file, access) {
+            // On SMB, `flock` is a record lock too, so the conflict may be with this node itself.
             Err(TryLockError::WouldBlock) => {
-                self.release();
-                return Err(TryLockError::WouldBlock);
+                let _ = file.unlock();
+                set_record_lock(file, access)
             }
+            result => result,
+        });
+
+        match result {
+            Err(TryLockError::WouldBlock) => return Err(TryLockError::WouldBlock),
             // Some file systems have no locks.
             Err(TryLockError::Error(why)) => tracing::debug!(%why, "cannot lock"),
             Ok(()) => {}
         }
-        Ok(())
-    }
-
-    /// Closing the file would not release the lock while a child process that is just starting has
-    /// a copy of the descriptor.
-    fn release(&mut self) {
-        if let Some(file) = self.file.take() {
-            let _ = set_record_lock(&file, Access::None);
-            let _ = file.unlock();
-        }
+        Ok(locked)
     }
 }
 
-impl Drop for StateLock {
+impl Drop for Locked {
+    /// Closing the file would not release the lock while a child process that is just starting has
+    /// a copy of the descriptor.
     fn drop(&mut self) {
-        self.release();
+        let _ = set_record_lock(&self.0, Access::None);
+        let _ = self.0.unlock();
     }
 }
 
@@ -142,7 +182,7 @@ fn set_record_lock(_: &File, _: Access) -> Result<(), TryLockError> {
 
 /// Whether `path` still names the open file.
 #[cfg(unix)]
-fn is_at(file: &File, path: &Path) -> bool {
+pub(crate) fn is_at(file: &File, path: &Path) -> bool {
     use std::os::unix::fs::MetadataExt;
     let identity = |metadata: fs::Metadata| (metadata.dev(), metadata.ino());
     fs::metadata(path)
@@ -151,7 +191,7 @@ fn is_at(file: &File, path: &Path) -> bool {
 }
 
 #[cfg(not(unix))]
-fn is_at(_: &File, path: &Path) -> bool {
+pub(crate) fn is_at(_: &File, path: &Path) -> bool {
     path.exists()
 }
 
@@ -170,7 +210,7 @@ mod tests {
     use super::*;
 
     fn acquire(directory: &Path) -> Result<StateLock, TryLockError> {
-        let mut lock = StateLock::new(directory);
+        let lock = StateLock::new(directory);
         lock.acquire().map(|()| lock)
     }
 
@@ -178,7 +218,7 @@ mod tests {
     fn the_directory_is_free_again_even_if_a_copy_of_the_lock_is_still_open() {
         let directory = tempfile::tempdir().unwrap();
         let lock = acquire(directory.path()).unwrap();
-        let _copy = lock.file.as_ref().unwrap().try_clone().unwrap();
+        let _copy = lock.holding().file.as_ref().unwrap().0.try_clone().unwrap();
         drop(lock);
         acquire(directory.path()).unwrap();
     }

@@ -14,14 +14,15 @@ use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 
 use super::calls::Call;
-use super::host::{Host, Run};
+use super::host::{self, Host, Run};
 use super::node::{Node, absolute, milliseconds};
 use super::seeds::{self, Resolver, Seed, Seeds};
 use super::socket::Sockets;
-use super::task::{Clocks, Reports, Task};
+use super::task::{Clocks, Reports, Saving, Task};
 use crate::protocol::{Config, ConfigError, Machine};
 use crate::sealed::Keyring;
-use crate::state_file::{self, Found, Save, StateError, StateFile};
+use crate::state_file::{StateError, StateFile};
+use crate::state_saver::{self, Saver};
 
 /// The number of calls that can be queued for the node's task.
 const CALLS: usize = 64;
@@ -43,6 +44,15 @@ pub enum StartError {
     /// The state directory cannot be used, or the system has refused a thread for it.
     #[error(transparent)]
     State(#[from] StateError),
+}
+
+impl StartError {
+    fn is_in_use(&self) -> bool {
+        match self {
+            Self::Bind { why, .. } => why.kind() == io::ErrorKind::AddrInUse,
+            other => matches!(other, Self::State(StateError::InUse(_))),
+        }
+    }
 }
 
 /// Prepares a [`Node`]. [`Config`] holds the protocol settings, and the builder adds local ones,
@@ -122,15 +132,15 @@ impl NodeBuilder {
     }
 
     /// Saves the node's entries and its members' addresses in `directory`, and restores them after
-    /// a restart. Each node needs its own directory. The state is written at most once per second,
-    /// and does not include registrations. A relative path is resolved now, so a later change of
-    /// the working directory has no effect.
+    /// a restart. Each node needs its own directory. A write is in a journal before it returns, and
+    /// on the disk within a second. Registrations are not saved. A relative path is resolved now, so
+    /// a later change of the working directory has no effect.
     ///
     /// Only the node's user can read the files. If the saved state is damaged, the node starts only
     /// if it has a seed node other than itself, and is then not ready until it has synced with a peer.
     ///
-    /// A node that was down for longer than `tombstoneRetention` can serve keys that were deleted
-    /// in the meantime, until a peer has synced with it. It logs a warning in that case.
+    /// A node that was down for longer than `tombstoneRetention` is not ready until its peers have
+    /// sent the deletions that it has missed.
     ///
     /// If the disk is full, or if the directory has a state but is not writable, the node starts
     /// with a warning and keeps trying to save. [`Node::diagnostics`] counts the failures.
@@ -186,18 +196,33 @@ impl NodeBuilder {
         if let Some(directory) = &self.state_dir {
             let retention = Duration::from_millis(config.parameters.tombstone_retention);
             let has_other_seed = || seeds::has_other(&config, self.listen, &names, self.resolver);
-            earlier = state_file::inspect(directory, &config.cluster, retention, has_other_seed)?;
+            earlier =
+                crate::state_file::inspect(directory, &config.cluster, retention, has_other_seed)?;
         }
         Ok(Machine::restart(config, now, rand::random(), earlier)?)
     }
 
-    /// Starts the node on the current Tokio runtime. Port 0 selects a free port.
+    /// Starts the node on the current Tokio runtime. Port 0 selects a free port. If the port or the
+    /// state directory is in use, this first waits for any dropped nodes that are still stopping.
     ///
     /// # Errors
     /// Fails if the configuration is invalid, or if the address or the state directory cannot be
     /// used. An address beyond loopback needs [keys](Config::keyring) or
     /// [`allow_unencrypted`](Self::allow_unencrypted).
     pub async fn start(self) -> Result<Node, StartError> {
+        let dropped = host::dropped_nodes();
+        match self.clone().try_start().await {
+            Err(error) if error.is_in_use() && !dropped.is_empty() => {
+                for finished in dropped {
+                    finished.closed().await;
+                }
+                self.try_start().await
+            }
+            result => result,
+        }
+    }
+
+    async fn try_start(self) -> Result<Node, StartError> {
         let (mut config, names) = self.checked_config()?;
         let any_port = self.config.address.port() == 0;
         let Self { listen, resolver, state_dir, lease, .. } = self;
@@ -216,7 +241,7 @@ impl NodeBuilder {
             Seeds::new(config.seeds.clone(), names.clone(), resolver, address.is_ipv6());
         let clocks = Clocks::new();
 
-        let (mut machine, file) = match state_dir.clone() {
+        let (mut machine, saver) = match state_dir.clone() {
             None => (Machine::new(config, clocks.now(), rand::random())?, None),
             Some(directory) => {
                 let has_other_seed =
@@ -224,9 +249,9 @@ impl NodeBuilder {
                 let restarted = on_own_thread(directory, move |directory| {
                     restart(config, clocks, directory, has_other_seed)
                 });
-                let Restarted { machine, file, was_damaged } = restarted.await?;
+                let Restarted { machine, saver, was_damaged } = restarted.await?;
                 seeds.needs_peer = was_damaged;
-                (machine, Some(file))
+                (machine, Some(saver))
             }
         };
         if !lease.is_zero() {
@@ -242,11 +267,11 @@ impl NodeBuilder {
         let (finished, running) = mpsc::channel(1);
         let running = Arc::new(running);
 
-        let saver = file.zip(state_dir).map(|(file, directory)| {
-            spawn_saver(file, &reports, &calls, Arc::clone(&running))
+        let saving = saver.zip(state_dir).map(|(saver, directory)| {
+            spawn_savers(saver, &reports, &calls, Arc::clone(&running))
                 .map_err(|why| StateError::thread_refused(&directory, why))
         });
-        let last_state = saver.transpose()?;
+        let saving = saving.transpose().inspect_err(|_| workers.stop())?;
         // This comes after the last step that can fail, which therefore leaves no thread behind.
         if seeds.has_names() {
             workers.spawn(&calls, move |worker| seeds::follow(seeds, worker));
@@ -259,9 +284,9 @@ impl NodeBuilder {
             queued_calls,
             queued_stops,
             Arc::clone(&reports),
-            last_state,
+            saving,
         );
-        let host = Host::spawn(Run::new(task, workers, running));
+        let host = Host::spawn(Run::new(task, workers, running), finished.clone());
 
         let node = Node {
             id,
@@ -304,30 +329,33 @@ async fn on_own_thread(
     loader.join().map_err(panicked)?
 }
 
-/// Starts the thread that saves the state. Returns the channel on which the task sends the final
-/// state, once the node has left.
-fn spawn_saver(
-    file: StateFile,
+/// Starts the threads that sync the journal and save snapshots.
+fn spawn_savers(
+    saver: Saver,
     reports: &Arc<Reports>,
     calls: &mpsc::Sender<Call>,
     running: Arc<mpsc::Receiver<()>>,
-) -> io::Result<std_mpsc::Sender<Save>> {
+) -> io::Result<Saving> {
+    let journal = saver.journal();
+    let synced = saver.journal();
+    reports.workers.try_spawn(calls, move |worker| state_saver::keep_synced(&synced, worker))?;
+
     let (last_state, last) = std_mpsc::channel();
     let shared = Arc::clone(reports);
     reports.workers.try_spawn(calls, move |worker| {
-        if let Some(saved) = state_file::follow(file, worker, &last, &shared.failed_saves) {
+        if let Some(saved) = saver.follow(worker, &last, &shared.failed_saves) {
             shared.last_save.get_or_init(|| saved.map_err(Arc::new));
         }
         // `stopped` must wait for the directory's lock even if the runtime has shut down.
         drop(running);
     })?;
-    Ok(last_state)
+    Ok(Saving { journal, last_state })
 }
 
 /// A machine that continues from a state directory.
 struct Restarted {
     machine: Machine,
-    file: StateFile,
+    saver: Saver,
     was_damaged: bool,
 }
 
@@ -340,16 +368,18 @@ fn restart(
     directory: &Path,
     has_other_seed: impl FnOnce(&Config) -> io::Result<bool>,
 ) -> Result<Restarted, StartError> {
-    let mut file = StateFile::open(directory, &config.cluster)?;
+    let file = StateFile::open(directory, &config.cluster)?;
     let found = file.read(|| has_other_seed(&config))?;
-    let was_damaged = matches!(found, Found::Damaged);
-    let earlier = found.into_snapshot();
-    if let Some(earlier) = &earlier {
-        let retention = Duration::from_millis(config.parameters.tombstone_retention);
-        file.check_age(earlier, retention);
+    let retention = Duration::from_millis(config.parameters.tombstone_retention);
+    let may_be_outdated = file.check_age(&found, retention);
+    let journal = file.open_journal(&found);
+
+    let mut machine = Machine::restart(config, clocks.now(), rand::random(), found.state)?;
+    if may_be_outdated {
+        machine.expect_missed_deletions();
     }
 
-    let machine = Machine::restart(config, clocks.now(), rand::random(), earlier)?;
-    file.write_first(machine.snapshot())?;
-    Ok(Restarted { machine, file, was_damaged })
+    let was_damaged = found.is_damaged;
+    let saver = Saver::start(file, journal, &mut machine, was_damaged)?;
+    Ok(Restarted { machine, saver, was_damaged })
 }

@@ -6,6 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use tokio::sync::oneshot;
 
 use crate::protocol::{Machine, Now};
+use crate::state_journal::Journal;
 
 /// A call that is queued for the task.
 pub(super) type Call = Box<dyn FnOnce(&mut Turn<'_>) + Send>;
@@ -17,6 +18,7 @@ pub(super) type Caller<T> = oneshot::Sender<T>;
 pub(super) struct Turn<'a> {
     pub(super) machine: &'a mut Machine,
     pub(super) now: Now,
+    pub(super) journal: Option<&'a Journal>,
     pub(super) postponed: &'a mut Postponed,
 }
 
@@ -31,13 +33,17 @@ pub(super) struct Postponed {
 }
 
 impl Turn<'_> {
-    /// Runs a call, and sends its result to the caller.
+    /// Runs a call, and sends its result to the caller once its writes are in the journal.
     pub(super) fn answer<T>(
         &mut self,
         caller: Caller<T>,
         call: impl FnOnce(&mut Machine, Now) -> T,
     ) {
         let result = call(self.machine, self.now);
+        if let Some(journal) = self.journal {
+            journal.record(self.machine);
+        }
+
         // Sending fails if the caller was cancelled, and otherwise runs the caller's waker.
         isolate_waker(|| drop(caller.send(result)));
     }

@@ -32,6 +32,8 @@ const MAX_WAIT: Duration = Duration::from_secs(30);
 
 /// The groups of the runtimes that have nodes.
 static GROUPS: Mutex<Vec<(runtime::Id, Weak<Group>)>> = Mutex::new(Vec::new());
+/// A channel for each dropped node, on any runtime. It closes when that node has stopped.
+static DROPPED: Mutex<Vec<mpsc::Sender<()>>> = Mutex::new(Vec::new());
 
 thread_local! {
     /// Whether this thread is running a node's task, which can run the application's closures.
@@ -40,6 +42,13 @@ thread_local! {
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The dropped nodes that may still hold their ports and state directories.
+pub(super) fn dropped_nodes() -> Vec<mpsc::Sender<()>> {
+    let mut dropped = lock(&DROPPED);
+    dropped.retain(|finished| !finished.is_closed());
+    dropped.clone()
 }
 
 /// What is left to do until a node has stopped.
@@ -151,7 +160,12 @@ impl Hosted {
 
 /// A handle to a run. The node has one, and the Tokio task has the other. Dropping either of them
 /// moves a run that has not finished.
-pub(super) struct Host(Arc<Mutex<Option<Hosted>>>);
+#[derive(Clone)]
+pub(super) struct Host {
+    hosted: Arc<Mutex<Option<Hosted>>>,
+    /// Closes when the node has stopped.
+    finished: mpsc::Sender<()>,
+}
 
 impl fmt::Debug for Host {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -161,21 +175,21 @@ impl fmt::Debug for Host {
 
 impl Host {
     /// Starts the run on the current runtime.
-    pub(super) fn spawn(run: Run) -> Self {
+    pub(super) fn spawn(run: Run, finished: mpsc::Sender<()>) -> Self {
         let run = Arc::new(tokio::sync::Mutex::new(run));
         let shared = Arc::clone(&run);
         let future = Box::pin(async move { shared.lock().await.finish().await });
         let group = Group::of_current_runtime();
         let hosted = Hosted { future, run, waker: Waker::noop().clone(), group };
 
-        let slot = Arc::new(Mutex::new(Some(hosted)));
-        let host = Self(Arc::clone(&slot));
-        tokio::spawn(poll_fn(move |context| host.poll(context)));
-        Self(slot)
+        let host = Self { hosted: Arc::new(Mutex::new(Some(hosted))), finished };
+        let polled = host.clone();
+        tokio::spawn(poll_fn(move |context| polled.poll(context)));
+        host
     }
 
     fn poll(&self, context: &mut Context<'_>) -> Poll<()> {
-        let mut slot = lock(&self.0);
+        let mut slot = lock(&self.hosted);
         let Some(hosted) = &mut *slot else { return Poll::Ready(()) };
         hosted.waker.clone_from(context.waker());
 
@@ -196,8 +210,10 @@ impl Host {
 
 impl Drop for Host {
     fn drop(&mut self) {
+        lock(&DROPPED).push(self.finished.clone());
+
         // A task cannot interrupt itself. It notices that its node is gone, and leaves where it is.
-        if IS_IN_TASK.get() || lock(&self.0).is_none() {
+        if IS_IN_TASK.get() || lock(&self.hosted).is_none() {
             return;
         }
 
@@ -214,7 +230,7 @@ impl Drop for Host {
             return warn_of_no_handoff(&why);
         }
 
-        let Some(hosted) = lock(&self.0).take() else { return };
+        let Some(hosted) = lock(&self.hosted).take() else { return };
         hosted.waker.wake_by_ref();
         let (run, group) = hosted.into_run();
         if run.is_some_and(|run| handover.send(run).is_ok()) {

@@ -105,11 +105,20 @@ async fn a_peer_on_the_same_thread_gets_the_writes_of_a_dropped_node() {
 }
 
 #[tokio::test]
-async fn a_dropped_node_has_saved_its_state_and_released_its_directory() {
+async fn a_start_waits_for_the_directory_and_the_port_of_a_dropped_node() {
+    let peer = start().await;
     let directory = tempfile::tempdir().unwrap();
-    let builder = Node::builder(config("a")).state_dir(directory.path());
+    let builder = Node::builder(config("b")).seed(peer.local_addr().to_string());
+    let builder = builder.state_dir(directory.path());
     builder.clone().start().await.unwrap().try_set("k", json!(1)).await.unwrap();
-    assert_eq!(builder.start().await.unwrap().get("k").await, Ok(Some(json!(1))));
+
+    let node = builder.clone().start().await.unwrap();
+    node.try_set("other", json!(1)).await.unwrap();
+    let address = node.local_addr();
+    drop(node);
+
+    let node = builder.listen(address).start().await.unwrap();
+    assert_eq!(node.statistics().await.unwrap().entries, 2);
 }
 
 #[test]

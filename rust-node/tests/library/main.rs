@@ -2,6 +2,7 @@
 
 mod exit;
 mod isolation;
+mod journal;
 mod process;
 mod saved_state;
 mod shutdown;

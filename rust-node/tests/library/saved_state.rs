@@ -11,12 +11,12 @@ use serde_json::json;
 
 use crate::{DEADLINE, config, soon, start, until};
 
-fn builder(directory: &Path) -> NodeBuilder {
+pub fn builder(directory: &Path) -> NodeBuilder {
     Node::builder(config("b")).state_dir(directory)
 }
 
 /// Each save first writes this file, so a directory in its place makes saves fail.
-fn obstruct_saves(directory: &Path) {
+pub fn obstruct_saves(directory: &Path) {
     fs::create_dir(directory.join("state.json.new")).unwrap();
 }
 
@@ -34,13 +34,16 @@ async fn new_files_and_directories_are_private_and_an_existing_directory_keeps_i
     fs::set_permissions(&existing, fs::Permissions::from_mode(0o755)).unwrap();
     for directory in ["", "new/state"] {
         let node = builder(&existing.path().join(directory)).start().await.unwrap();
-        node.stop().await.unwrap();
+        node.try_set("k", json!(1)).await.unwrap();
+        node.kill().await;
     }
 
     let mode =
         |path| fs::metadata(existing.path().join(path)).unwrap().permissions().mode() & 0o777;
     assert_eq!(["", "new", "new/state"].map(mode), [0o755, 0o700, 0o700]);
-    assert_eq!(["state.json", "lock", "new/state/state.json"].map(mode), [0o600; 3]);
+    for file in fs::read_dir(existing.path().join("new/state")).unwrap() {
+        assert_eq!(file.unwrap().metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    }
 }
 
 #[cfg(unix)]

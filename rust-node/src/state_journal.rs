@@ -1,0 +1,281 @@
+//! The files `journal.N`, which hold the entries that a node has stored since a snapshot.
+//!
+//! `state.json` names the first journal that follows it. The node switches to the next number when
+//! it takes a snapshot, so a crash before that snapshot is saved leaves a chain of journals.
+//!
+//! Each entry is a line feed followed by `{"key":{…}}`, so a torn line never spoils the next.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::mem;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use mumbai_gossip_proto::internal::parts;
+
+use crate::atomic_file::{create_anew, sync_directory};
+use crate::protocol::Machine;
+use crate::state_file::{StateError, read_text};
+use crate::state_lock::{FILE_MODE, StateLock, is_at};
+use crate::wire::Entry;
+
+/// The journal of a running node. The node's task appends to it, and other threads do the rest.
+#[derive(Debug)]
+pub(crate) struct Journal {
+    directory: PathBuf,
+    lock: Arc<StateLock>,
+    current: Mutex<Current>,
+}
+
+#[derive(Debug, Default)]
+struct Current {
+    number: u64,
+    /// Created at the first append.
+    file: Option<Arc<File>>,
+    has_lines: bool,
+    /// Whether the snapshot that began this journal has yet to be saved.
+    awaits_snapshot: bool,
+    /// The bytes appended since the last snapshot was taken.
+    bytes: u64,
+    /// Why the journal lacks an entry that was stored since then.
+    failure: Option<io::ErrorKind>,
+    /// The files with new lines, which can include earlier journals.
+    unsynced: Vec<Arc<File>>,
+    has_unsynced_name: bool,
+}
+
+/// The journal that follows a snapshot.
+pub(crate) struct Sequel {
+    pub(crate) number: u64,
+    /// The file, if it already has lines from before the snapshot.
+    pub(crate) reused: Option<Arc<File>>,
+    /// Why the journal before the snapshot is incomplete.
+    pub(crate) failure: Option<StateError>,
+}
+
+impl Journal {
+    /// Continues after the journals that were replayed, and removes all others, which could
+    /// otherwise become a part of the chain.
+    pub(crate) fn open(directory: &Path, lock: Arc<StateLock>, chain: &Chain) -> Self {
+        let current = Mutex::new(Current { number: chain.next, ..Current::default() });
+        let journal = Self { directory: directory.to_owned(), lock, current };
+        journal.remove_files(|number| !chain.numbers.contains(&number));
+        journal
+    }
+
+    fn current(&self) -> MutexGuard<'_, Current> {
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Appends the entries that the machine has stored since the last call. A failure is only
+    /// recorded, because a failing disk must not refuse a write.
+    pub(crate) fn record(&self, machine: &mut Machine) {
+        let entries = machine.take_stored();
+        if entries.is_empty() {
+            return;
+        }
+
+        let mut lines = String::new();
+        for entry in entries {
+            lines.extend(["\n{", &entry.canonical(), "}"]);
+        }
+
+        let mut current = self.current();
+        if let Err(why) = self.append(&mut current, &lines) {
+            current.failure = Some(why.kind());
+        }
+    }
+
+    fn append(&self, current: &mut Current, lines: &str) -> io::Result<()> {
+        let file = match &current.file {
+            Some(file) => Arc::clone(file),
+            None => {
+                self.lock.keep().ok_or(io::ErrorKind::ResourceBusy)?;
+                let file = create_anew(&path_of(&self.directory, current.number), FILE_MODE)?;
+                current.has_unsynced_name = true;
+                Arc::clone(current.file.insert(Arc::new(file)))
+            }
+        };
+        if !current.unsynced.last().is_some_and(|last| Arc::ptr_eq(last, &file)) {
+            current.unsynced.push(Arc::clone(&file));
+        }
+
+        let written = (&*file).write_all(lines.as_bytes());
+        current.has_lines |= written.is_ok() || file.metadata().is_ok_and(|file| file.len() > 0);
+        current.bytes += lines.len() as u64;
+        written
+    }
+
+    /// Flushes the new lines to the disk, without holding up an append.
+    pub(crate) fn sync(&self) {
+        let mut current = self.current();
+        let files = mem::take(&mut current.unsynced);
+        let has_unsynced_name = mem::take(&mut current.has_unsynced_name);
+        drop(current);
+
+        for file in files {
+            if let Err(why) = file.sync_data() {
+                self.current().failure = Some(why.kind());
+            }
+        }
+        if has_unsynced_name {
+            sync_directory(&self.directory);
+        }
+    }
+
+    /// Lets go of a file that was removed, or whose directory belongs to another node by now.
+    pub(crate) fn check_file(&self) {
+        let has_directory = self.lock.keep();
+        let mut current = self.current();
+        let path = path_of(&self.directory, current.number);
+        if current.file.take_if(|file| !has_directory || !is_at(file, &path)).is_some() {
+            current.failure = Some(io::ErrorKind::NotFound);
+        }
+    }
+
+    /// The bytes appended since the last snapshot was taken.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.current().bytes
+    }
+
+    /// Why the journal lacks an entry that was stored since the last snapshot was taken.
+    pub(crate) fn failure(&self) -> Option<StateError> {
+        let current = self.current();
+        let why = current.failure?.into();
+        Some(StateError::Access { path: path_of(&self.directory, current.number), why })
+    }
+
+    /// Chooses the journal that follows a snapshot. Take that snapshot in the same step.
+    ///
+    /// After a failed save, the journal stays, or a full disk would get a new file every second.
+    /// Its older lines do no harm to the newer snapshot, unless a later line is missing.
+    pub(crate) fn switch(&self) -> Sequel {
+        let failure = self.failure();
+        let mut current = self.current();
+        let is_reusable = current.awaits_snapshot && current.failure.is_none();
+        if current.has_lines && !is_reusable {
+            current.number += 1;
+            current.file = None;
+            current.has_lines = false;
+        }
+
+        current.awaits_snapshot = true;
+        current.bytes = 0;
+        current.failure = None;
+        Sequel { number: current.number, reused: current.file.clone(), failure }
+    }
+
+    /// Removes the journals that the saved snapshot has replaced.
+    pub(crate) fn on_saved(&self, sequel: &Sequel) {
+        self.current().awaits_snapshot = false;
+        self.remove_files(|number| number != sequel.number);
+    }
+
+    /// A journal that cannot be removed only takes up space.
+    pub(crate) fn remove_files(&self, is_obsolete: impl Fn(u64) -> bool) {
+        for number in numbers_in(&self.directory).unwrap_or_default() {
+            if is_obsolete(number) && self.lock.keep() {
+                let _ = fs::remove_file(path_of(&self.directory, number));
+            }
+        }
+    }
+}
+
+/// The journals that a starting node replays.
+pub(crate) struct Chain {
+    numbers: Vec<u64>,
+    /// The journal with which the node continues.
+    next: u64,
+}
+
+impl Chain {
+    /// The chain of a directory whose snapshot names no journal. It starts from the time, so that no
+    /// backup of an earlier snapshot names the same journal.
+    pub(crate) fn empty() -> Self {
+        let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        Self { numbers: Vec::new(), next: u64::try_from(time.as_micros()).unwrap_or(0).max(1) }
+    }
+
+    /// The journals from `first` on, up to the first that is missing.
+    pub(crate) fn starting_at(directory: &Path, first: u64) -> Result<Self, StateError> {
+        let existing = numbers_in(directory)?;
+        let numbers: Vec<_> = (first..).take_while(|number| existing.contains(number)).collect();
+        Ok(Self { next: first + numbers.len() as u64, numbers })
+    }
+
+    /// All journals, for a directory whose snapshot is damaged.
+    pub(crate) fn all(directory: &Path) -> Result<Self, StateError> {
+        let numbers = numbers_in(directory)?;
+        Ok(numbers
+            .last()
+            .copied()
+            .map_or_else(Self::empty, |last| Self { numbers, next: last + 1 }))
+    }
+
+    /// Applies the journals to the entries of a snapshot. The last line of a key wins, whatever its
+    /// timestamp, because a write after a corrected clock has a smaller one.
+    pub(crate) fn replay(
+        &self,
+        directory: &Path,
+        entries: &mut Vec<Arc<Entry>>,
+    ) -> Result<(), StateError> {
+        let mut latest = BTreeMap::new();
+        for &number in &self.numbers {
+            let lines = read_lines(&path_of(directory, number))?;
+            latest.extend(lines.into_iter().map(|entry| (entry.key.clone(), entry)));
+        }
+
+        entries.retain(|entry| !latest.contains_key(&entry.key));
+        // A registration is not restored, and only says that the earlier entry is gone.
+        entries.extend(latest.into_values().filter(|entry| !entry.registered).map(Arc::new));
+        Ok(())
+    }
+}
+
+/// The valid entries of a journal. A crash can tear the last line, so that causes no warning.
+fn read_lines(path: &Path) -> Result<Vec<Entry>, StateError> {
+    let text = read_text(path)?.unwrap_or_default();
+    let lines = text.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty());
+    let entries: Vec<_> = lines.map(read_line).collect();
+
+    let skipped = entries.iter().rev().skip(1).filter(|entry| entry.is_none()).count();
+    if skipped > 0 {
+        tracing::warn!(
+            "{} has invalid lines: skipping {skipped}; peers restore the entries that they have",
+            path.display()
+        );
+    }
+    Ok(entries.into_iter().flatten().collect())
+}
+
+fn read_line(line: &[u8]) -> Option<Entry> {
+    let [key, item] = parts(str::from_utf8(line).ok()?, '{')?[..] else { return None };
+    Entry::read_text(key, item).ok()
+}
+
+fn path_of(directory: &Path, number: u64) -> PathBuf {
+    directory.join(format!("journal.{number}"))
+}
+
+/// The sorted numbers of the journals in a directory. A symbolic link is not a journal.
+fn numbers_in(directory: &Path) -> Result<Vec<u64>, StateError> {
+    /// A snapshot names its journal in a JSON number.
+    const LIMIT: u64 = 1 << 53;
+
+    let access = |why| StateError::Access { path: directory.to_owned(), why };
+    let mut numbers = Vec::new();
+    for file in fs::read_dir(directory).map_err(access)? {
+        let file = file.map_err(access)?;
+        let name = file.file_name();
+        if let Some(digits) = name.to_str().and_then(|name| name.strip_prefix("journal."))
+            && let Ok(number @ 1..LIMIT) = digits.parse()
+            && file.file_type().is_ok_and(|kind| kind.is_file())
+        {
+            numbers.push(number);
+        }
+    }
+    numbers.sort_unstable();
+    Ok(numbers)
+}
