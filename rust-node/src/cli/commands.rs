@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::arguments::host_and_port;
 use super::error::CliError;
 use super::{follow, register, table, watch};
-use crate::client::{Client, ClientError, encoded, is_https, path};
+use crate::client::{Client, ClientError, Written, encoded, is_https, path};
 use crate::services::{Address, Retirement};
 use crate::terminal::{printable, report};
 use crate::text::json_or_text;
@@ -19,6 +19,9 @@ use crate::token::Token;
 /// The advice for an `https://` address.
 const NO_TLS: &str = "client commands do not support TLS; use an agent on this host, or open a \
     tunnel with `ssh -L` or stunnel and pass its local port to --http";
+
+/// What `set` and `delete` say if no peer has confirmed their write.
+const UNCONFIRMED: &str = "stored on this agent only; it will spread when a peer is reachable";
 
 #[derive(Debug, Subcommand)]
 enum Action {
@@ -52,6 +55,9 @@ enum Action {
         /// Register the value, and delete it unless it is set again within this time
         #[arg(long, value_name = "SECONDS")]
         ttl: Option<u32>,
+        /// Exit with status 1 unless a peer confirms the write within two seconds
+        #[arg(long)]
+        wait: bool,
     },
     /// Delete a key from the cluster
     Delete {
@@ -63,6 +69,9 @@ enum Action {
         /// Exit silently with this status if the key does not exist
         #[arg(long, value_name = "STATUS")]
         missing_status: Option<u8>,
+        /// Exit with status 1 unless a peer confirms the deletion within two seconds
+        #[arg(long)]
+        wait: bool,
     },
     /// Print the members and entries, and then every change, as JSON lines
     Watch {
@@ -181,16 +190,21 @@ async fn execute(
         Action::Get { key: None, prefix, .. } => {
             format!("{:#}", client.get(&format!("/keys?prefix={}", encoded(&prefix))).await?)
         }
-        Action::Set { key, value, register, ttl } => {
-            let ttl = ttl.map_or_default(|ttl| format!("&ttl={ttl}"));
+        Action::Set { key, value, register, ttl, wait } => {
             let value = json_or_text(&value).map_err(CliError::usage)?;
-            client.write(&key, &format!("?register={register}{ttl}"), Some(&value)).await?;
-            return Ok(Ok(()));
+            let ttl = ttl.map(|ttl| format!("ttl={ttl}"));
+            let flags = [register.then_some("register"), ttl.as_deref(), wait.then_some("wait")];
+
+            client.prefers_confirmation = true;
+            let written = client.write(&key, &query(&flags), Some(&value)).await?;
+            return check_confirmation(written, wait).map(Ok);
         }
-        Action::Delete { key, force, missing_status } => {
-            let query = if force { "?force" } else { "" };
-            or_missing(client.write(&key, query, None).await, missing_status)?;
-            return Ok(Ok(()));
+        Action::Delete { key, force, missing_status, wait } => {
+            let flags = [force.then_some("force"), wait.then_some("wait")];
+
+            client.prefers_confirmation = true;
+            let written = client.write(&key, &query(&flags), None).await;
+            return check_confirmation(or_missing(written, missing_status)?, wait).map(Ok);
         }
         Action::Retire { host } => retire(&mut client, &host).await?,
         Action::Watch { prefix } => return watch::run(client, &prefix, output).await,
@@ -199,6 +213,25 @@ async fn execute(
     };
 
     Ok(writeln!(output, "{}", printable(&text)).and_then(|()| output.flush()))
+}
+
+/// The query string with the parameters that are present.
+fn query(parameters: &[Option<&str>]) -> String {
+    let present: Vec<_> = parameters.iter().flatten().copied().collect();
+    if present.is_empty() { String::new() } else { format!("?{}", present.join("&")) }
+}
+
+/// Reports a write that no peer has confirmed. That is a failure only with `--wait`.
+fn check_confirmation(written: Written, is_required: bool) -> Result<(), CliError> {
+    match written {
+        Written::Unconfirmed if is_required => return Err(CliError::failure(UNCONFIRMED)),
+        Written::Stored if is_required => {
+            return Err(CliError::failure("stored, but the agent ignored --wait; upgrade it"));
+        }
+        Written::Unconfirmed => report(UNCONFIRMED),
+        Written::Stored | Written::Confirmed => {}
+    }
+    Ok(())
 }
 
 /// An agent that is not ready still lists its members, because that list helps to find the cause.

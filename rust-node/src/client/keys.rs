@@ -1,10 +1,23 @@
 //! Reads and writes of single keys.
 
-use hyper::Method;
+use axum::body::Body;
+use hyper::{Method, Response, StatusCode};
 use serde_json::Value;
 
-use super::{Attempt, Client, ClientError, path};
+use super::{Attempt, Client, ClientError, Session, path};
+use crate::http::confirmation::PREFERENCE_APPLIED;
 use mumbai_gossip::wire::CanonicalJson;
+
+/// How far a successful write is known to have got.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Written {
+    /// The agent has not looked for a confirmation.
+    Stored,
+    /// The agent has looked for a confirmation in vain.
+    Unconfirmed,
+    /// A second node has the write.
+    Confirmed,
+}
 
 impl Client {
     pub(crate) async fn value_of(&mut self, key: &str) -> Result<Option<Value>, ClientError> {
@@ -23,12 +36,13 @@ impl Client {
         key: &str,
         query: &str,
         value: Option<&Value>,
-    ) -> Result<(), ClientError> {
+    ) -> Result<Written, ClientError> {
         let method = if value.is_some() { Method::PUT } else { Method::DELETE };
         let path = path(key) + query;
         let body = value.map_or_default(Value::to_string);
         if !self.can_fail_over() {
-            return self.request(method, &path, &body).await.map(drop);
+            let (session, response) = self.send(&method, &path, &body).await?;
+            return self.finish_write(session, response).await;
         }
 
         let session = self.connect().await?;
@@ -44,12 +58,12 @@ impl Client {
             remaining -= 1;
             match self.attempt(&method, &path, &body).await? {
                 Attempt::Answered(session, response) => {
-                    return match self.finish(session, response).await {
-                        // The unanswered request has deleted the key.
+                    return match self.finish_write(session, response).await {
+                        // The unanswered request has deleted the key, and this agent knows.
                         Err(ClientError::UnknownKey(_)) if doubt.is_some() && before.is_some() => {
-                            Ok(())
+                            Ok(Written::Confirmed)
                         }
-                        result => result.map(drop),
+                        result => result,
                     };
                 }
                 Attempt::Refused(error) | Attempt::Unanswered(error) if remaining == 0 => {
@@ -73,6 +87,21 @@ impl Client {
                 )));
             }
         }
+    }
+
+    async fn finish_write(
+        &mut self,
+        session: Session,
+        response: Response<Body>,
+    ) -> Result<Written, ClientError> {
+        let written = if response.status() == StatusCode::ACCEPTED {
+            Written::Unconfirmed
+        } else if response.headers().contains_key(PREFERENCE_APPLIED) {
+            Written::Confirmed
+        } else {
+            Written::Stored
+        };
+        self.finish(session, response).await.map(|_| written)
     }
 }
 

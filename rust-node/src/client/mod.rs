@@ -18,12 +18,13 @@ use thiserror::Error;
 use tokio::time::timeout;
 
 use self::origin::{is_from_agent, is_premature};
+use crate::http::confirmation::{CONFIRMATION, PREFER};
 use crate::secrets;
 use crate::token::Token;
 use mumbai_gossip::wire::Reason;
 
 pub(crate) use connection::Connection;
-pub(crate) use keys::as_stored;
+pub(crate) use keys::{Written, as_stored};
 pub(crate) use lines::Lines;
 pub(crate) use selection::CONNECTED;
 
@@ -79,6 +80,8 @@ pub(crate) struct Client {
     token: Option<Token>,
     /// The `Host` of every request, if the user has chosen one.
     host_header: Option<String>,
+    /// Whether a write asks its agent to wait for a live peer.
+    pub(crate) prefers_confirmation: bool,
     /// The idle connection to the agent in use.
     session: Option<Session>,
     /// The last search found no ready agent, and settled for one that responds.
@@ -98,6 +101,7 @@ impl Client {
             agents,
             token,
             host_header,
+            prefers_confirmation: false,
             session: None,
             has_settled: false,
             suspects: BTreeSet::new(),
@@ -303,6 +307,9 @@ impl Client {
         let host = self.host_header.as_deref().unwrap_or(agent);
         let mut request = Request::builder().method(method).uri(path).header(header::HOST, host);
         request = request.header(header::USER_AGENT, "mumbai-gossip");
+        if self.prefers_confirmation && !method.is_safe() {
+            request = request.header(PREFER, CONFIRMATION);
+        }
         if let Some(token) = &self.token {
             request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.current()));
         }

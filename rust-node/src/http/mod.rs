@@ -3,6 +3,7 @@
 //! It has a thread of its own, so that no client delays the protocol.
 
 mod access;
+pub(crate) mod confirmation;
 mod connections;
 mod entries;
 mod events;

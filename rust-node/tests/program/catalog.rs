@@ -135,7 +135,7 @@ async fn the_instance_of_a_retired_host_is_removed_everywhere_only_by_force() {
     until_listed(&agent, "unreachable").await;
 
     assert!(agent.says("delete", &["api/1"]).contains("use `delete --force`"));
-    assert_eq!(agent.says("delete", &["api/1", "--force"]), "");
+    assert!(agent.command("delete", &["api/1", "--force"]).output().unwrap().status.success());
     assert!(agent.says("services", &[]).contains("deregistered"));
     list.becomes("[]").await;
     assert_eq!(agent.says("delete", &["api/1", "--force"]), "mumbai-gossip: no such key\n");

@@ -95,11 +95,37 @@ fn an_agent_exits_with_status_1_only_if_it_loses_a_write_of_a_client() {
     });
 
     for (agent, node, request, _) in &nodes {
-        assert_eq!(agent.says(request[0], &request[1..]), "");
+        assert!(agent.says(request[0], &request[1..]).contains("stored on this agent only"));
         node.signal("TERM");
     }
     for (_, mut node, request, status) in nodes {
         assert_eq!(node.child.wait().unwrap().code(), Some(status), "{request:?}");
         assert!(node.log().contains("writes may be lost"), "{request:?}");
     }
+}
+
+#[cfg(unix)]
+#[test]
+fn commands_say_whether_a_peer_has_their_write_and_fail_only_with_wait() {
+    let [agent, peer] = [(); 2].map(|()| crate::agent::Agent::new());
+    let run = |name, arguments: &[&str]| {
+        let output = agent.command(name, arguments).output().unwrap();
+        let log = String::from_utf8(output.stderr).unwrap();
+        assert!(log.is_empty() || log.contains("stored on this agent only"), "{log}");
+        (output.status.code().unwrap(), !log.is_empty())
+    };
+    let (silent, warned, failed) = ((0, false), (0, true), (1, true));
+
+    let _node = agent.start(&[]);
+    assert_eq!(run("set", &["alone", "1"]), silent);
+    assert_eq!(run("set", &["alone", "2", "--wait"]), failed);
+
+    let peer_node = peer.start(&["--seed", &agent.address()]);
+    assert_eq!(peer.says("get", &["alone"]), "2\n");
+    assert_eq!(run("set", &["k", "1", "--wait"]), silent);
+    assert_eq!(run("delete", &["k", "--wait"]), silent);
+
+    peer_node.signal("STOP");
+    assert_eq!(run("set", &["k", "2"]), warned);
+    assert_eq!(run("delete", &["k", "--wait"]), failed);
 }

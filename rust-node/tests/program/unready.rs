@@ -1,5 +1,8 @@
 //! What an agent says before it has finished its initial sync.
 
+use std::fs::{self, File};
+use std::time::{Duration, SystemTime};
+
 use crate::agent::Agent;
 use crate::until;
 
@@ -45,4 +48,35 @@ async fn an_agent_lists_the_keys_that_it_has_restored_from_a_run_with_peers() {
     let _node = agent.start(&flags);
     assert!(agent.says("get", &["--prefix=api/"]).contains("a:1"));
     assert!(agent.says("get", &["--prefix=absent/"]).contains("initial sync"));
+}
+
+#[test]
+fn after_a_long_absence_an_agent_serves_no_key_while_a_peer_may_send_its_deletion() {
+    let [agent, seed] = [(); 2].map(|()| Agent::new());
+    let state = tempfile::tempdir().unwrap();
+    let saved = serde_json::json!({
+        "cluster": "",
+        "entries": {"api/1": {"sourceNode": "a", "timestamp": 8, "value": "a:1"}},
+        "members": [seed.address()],
+        "updated": 5,
+        "version": 1,
+    });
+    fs::write(state.path().join("state.json"), saved.to_string()).unwrap();
+    let lock = File::create(state.path().join("lock")).unwrap();
+    lock.set_modified(SystemTime::now() - Duration::from_hours(49)).unwrap();
+
+    // This peer answers, but takes minutes to ask for the agent's keys.
+    let _peer = seed.start(&[
+        "--gossip-interval-ms=600000",
+        "--suspect-timeout-ms=2000000",
+        "--failure-timeout-ms=4000000",
+        "--verify-timeout-ms=600000",
+        "--reconnect-interval-ms=600000",
+        "--sync-interval-ms=600000",
+    ]);
+    let _node = agent.start(&["--state-dir", state.path().to_str().unwrap()]);
+    for path in ["/keys/api/1", "/keys", "/ready"] {
+        let response = agent.get(path);
+        assert!(response.contains(" 503 "), "{response}");
+    }
 }

@@ -356,7 +356,7 @@ impl Registration {
             return Ok(());
         }
         match self.client.write(&self.key, query, None).await {
-            Ok(()) | Err(ClientError::UnknownKey(_) | ClientError::NotReady(_)) => Ok(()),
+            Ok(_) | Err(ClientError::UnknownKey(_) | ClientError::NotReady(_)) => Ok(()),
             Err(error) => Err(error),
         }
     }

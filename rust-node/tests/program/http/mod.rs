@@ -137,6 +137,9 @@ fn the_description_is_complete() {
     }
     api.check(&lost, "GET /ready", "", 503, "no seed has answered yet");
 
+    api.check(&lost, "PUT /keys/k?wait", "1", 202, "stored, unconfirmed");
+    api.check(&lost, "DELETE /keys/k?wait", "", 202, "stored, unconfirmed");
+
     check_access(&mut api, &free, &closed);
     check_invalid_requests(&mut api, &free);
     check_a_store_for_one_entry(&mut api, &free);

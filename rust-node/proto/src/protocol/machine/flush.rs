@@ -1,8 +1,12 @@
 //! Flushes. One that is overdue runs the rounds of `shutdown.rs`.
 
+use core::ops::RangeInclusive;
+
 use super::Machine;
 use crate::prelude::*;
+use crate::protocol::key_cache::Path;
 use crate::protocol::lifecycle::Shutdown;
+use crate::protocol::store::paths_below;
 use crate::protocol::{FlushId, Now};
 
 impl Machine {
@@ -10,10 +14,21 @@ impl Machine {
     /// key. Keep running the node until it [is flushed](Self::is_flushed) or your time is up, and
     /// then call [`end_flush`](Self::end_flush).
     pub fn begin_flush(&mut self, now: Now) -> FlushId {
+        self.begin_flush_below(now, paths_below(""))
+    }
+
+    /// Like [`begin_flush`](Self::begin_flush), but waits only for the write of one key.
+    #[doc(hidden)]
+    pub fn begin_flush_of(&mut self, now: Now, key: &str) -> FlushId {
+        let path = self.store.path(key);
+        self.begin_flush_below(now, path..=path)
+    }
+
+    fn begin_flush_below(&mut self, now: Now, paths: RangeInclusive<Path>) -> FlushId {
         self.step(now, |machine| {
             machine.review_witnesses();
             let store = &machine.store;
-            let unconfirmed = store.unconfirmed.keys().filter_map(|path| store.at(path));
+            let unconfirmed = store.unconfirmed.range(paths).filter_map(|(path, _)| store.at(path));
             let own = unconfirmed.filter(|entry| entry.source_node == machine.config.node_id);
             let own = own.cloned().collect();
 
