@@ -2,7 +2,6 @@ package mumbai.gossip;
 
 import java.util.ArrayList;
 import java.util.HashMap;
-import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import mumbai.gossip.protocol.Event;
@@ -16,8 +15,7 @@ import org.jspecify.annotations.Nullable;
  * run's entries, no matter when the application last read the keys.
  */
 final class StartingPoint {
-    private final Snapshot saved;
-    private final Map<String, Entry> entries = new LinkedHashMap<>();
+    private final Snapshot snapshot;
     private final Map<String, Entry> seen = new HashMap<>();
     private final List<Event> events = new ArrayList<>();
 
@@ -26,24 +24,35 @@ final class StartingPoint {
      * @param previous this object's previous run, which has stopped, or null
      */
     StartingPoint(@Nullable Snapshot saved, @Nullable UdpNode previous, QueuedWrites queued) {
-        this.saved = saved == null ? new Snapshot(0, List.of(), List.of()) : saved;
-        this.saved.entries().forEach(entry -> entries.put(entry.key(), entry));
-
         if (previous != null) {
             seen.putAll(previous.visibleEntries());
             seen.values().removeIf(Entry::registered);
         }
 
-        for (Entry write : queued.all().values()) {
-            if (write.deleted()) {
-                prepareDeletion(write, queued.cancelled(write.key()));
+        Snapshot earlier = saved == null ? new Snapshot(0, List.of(), List.of()) : saved;
+        List<Entry> entries = new ArrayList<>(earlier.entries().size());
+        Map<String, Long> deletedTimestamps = new HashMap<>();
+        for (Entry entry : earlier.entries()) {
+            Entry write = queued.get(entry.key());
+            if (write != null && write.deleted()) {
+                deletedTimestamps.put(entry.key(), entry.timestamp());
+            } else {
+                entries.add(entry);
             }
         }
+
+        for (Entry write : queued.all().values()) {
+            if (write.deleted()) {
+                long timestamp = deletedTimestamps.getOrDefault(write.key(), 0L);
+                entries.add(prepareDeletion(queued.cancelled(write.key()), timestamp));
+            }
+        }
+        snapshot = new Snapshot(earlier.updated(), earlier.members(), entries);
     }
 
     /** Returns the state to restore. The queued writes must be applied before anything is sent or saved. */
     Snapshot snapshot() {
-        return new Snapshot(saved.updated(), saved.members(), List.copyOf(entries.values()));
+        return snapshot;
     }
 
     /** Returns the ordinary entries that listeners know once they have received {@link #events}. */
@@ -60,20 +69,19 @@ final class StartingPoint {
      * A machine deletes only keys that it shows, so the cancelled write stands in for the key, with the timestamp of
      * any saved entry. Listeners are told of that write, because the application may have read it.
      */
-    private void prepareDeletion(Entry tombstone, Entry cancelled) {
-        String key = tombstone.key();
-        Entry savedEntry = entries.get(key);
+    private Entry prepareDeletion(Entry cancelled, long timestamp) {
+        String key = cancelled.key();
         Entry standIn = new Entry(
                 key,
                 cancelled.valueText(),
-                savedEntry == null ? 0 : savedEntry.timestamp(),
-                tombstone.sourceNode(),
+                timestamp,
+                cancelled.sourceNode(),
                 /* deleted= */ false,
                 /* registered= */ false,
                 Entry.NO_DIGEST);
 
-        entries.put(key, standIn);
         seen.put(key, standIn);
         events.add(new Event.KeyChanged(key, /* before= */ null, standIn));
+        return standIn;
     }
 }
