@@ -46,6 +46,11 @@ final class ExitHook {
     private volatile boolean hasBegunHandoff;
     private volatile boolean hasWarned;
 
+    @FunctionalInterface
+    private interface Saving {
+        void run() throws IOException;
+    }
+
     ExitHook(String nodeId, UdpNode run) {
         this.nodeId = nodeId;
         this.run = run;
@@ -77,24 +82,23 @@ final class ExitHook {
     private void onExit() {
         isExiting = true;
         retractRegistrations();
-        deliver(TIMEOUT_NANOS);
+        deliver(TIMEOUT_NANOS, run::save);
+    }
+
+    /** Under the machine's lock, false means that a registration is still in time to be retracted. */
+    boolean isExiting() {
+        return isExiting;
     }
 
     /** Must follow each write, without the node's monitor. */
     void afterWrite() {
-        if (!isExiting) {
-            return;
-        }
-
-        // Nothing else runs between a late registration and the JVM's halt.
-        retractRegistrations();
         long left = lateNanosLeft.get();
-        if (left <= 0) {
+        if (!isExiting || left <= 0) {
             return;
         }
 
         long begin = System.nanoTime();
-        deliver(left);
+        deliver(left, run::saveIfDue);
         long spent = System.nanoTime() - begin;
 
         long before = lateNanosLeft.getAndAdd(-spent);
@@ -104,24 +108,25 @@ final class ExitHook {
     }
 
     private void retractRegistrations() {
+        if (run.hasEnded()) {
+            return;
+        }
+
         run.call((machine, now) -> {
             String before = machine.digest("");
             machine.endRegistrations(now);
-            if (!Objects.equals(before, machine.digest(""))) {
-                isRetracting = true;
-                hasBegunHandoff = false;
-            }
+            isRetracting = !Objects.equals(before, machine.digest(""));
             return true;
         });
     }
 
-    private void deliver(long timeoutNanos) {
+    private void deliver(long timeoutNanos, Saving saving) {
         if (!hasTimedOut && !awaitHandoff(timeoutNanos)) {
             hasTimedOut = true;
         }
 
         if (run.isRunning()) {
-            save();
+            save(saving);
             warnIfUnconfirmed();
         } else {
             // The last save may still be in progress.
@@ -161,9 +166,9 @@ final class ExitHook {
         });
     }
 
-    private void save() {
+    private void save(Saving saving) {
         try {
-            run.save();
+            saving.run();
         } catch (IOException e) {
             warn(e.getMessage() + "; the latest changes were not saved");
         }

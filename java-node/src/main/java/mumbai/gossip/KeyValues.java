@@ -35,6 +35,10 @@ final class KeyValues {
         Entry entry = checkedEntry(requireNonNull(key, "key"), value, registered);
         lifecycle.write(
                 (machine, now) -> {
+                    // Writing and retracting a registration would delete what its key holds, such as a maintenance.
+                    if (registered && lifecycle.haveRegistrationsEnded()) {
+                        return false;
+                    }
                     QueuedWrites.write(machine, now, entry);
                     return true;
                 },

@@ -124,7 +124,7 @@ final class NodeLifecycle {
         UdpNode started = null;
         try {
             StartingPoint from = new StartingPoint(earlierSnapshot(previous, stateFile), previous, queued);
-            seeds.setNeedsPeer(stateFile != null && stateFile.wasDamaged());
+            seeds.setNeedsPeer(stateFile != null && stateFile.awaitsSync());
             RunObserver observer = new RunObserver(nodeId, subscriptions, carryover, next, from.events());
             started = launch(from, previous, observer, keyFile, stateFile);
 
@@ -149,17 +149,24 @@ final class NodeLifecycle {
     private @Nullable Snapshot earlierSnapshot(@Nullable UdpNode previous, @Nullable StateFile stateFile)
             throws IOException {
         if (previous != null) {
+            if (stateFile != null) {
+                stateFile.continueAfter(previous.stateFile());
+            }
             return previous.call((machine, _) -> machine.snapshot());
         }
         if (stateFile == null) {
             return null;
         }
 
-        Snapshot earlier = stateFile.read(() -> seeds.hasOtherNode(listen, Hosts.forPeers(listen, config.advertised)));
-        if (earlier != null) {
-            stateFile.checkAge(earlier, config.get(Parameter.TOMBSTONE_RETENTION));
+        return stateFile.read(() -> seeds.hasOtherNode(listen, Hosts.forPeers(listen, config.advertised)));
+    }
+
+    /** Returns how long the node was down, in milliseconds, or 0 if it has no earlier state. */
+    private static long downtime(@Nullable UdpNode previous, @Nullable StateFile stateFile) {
+        if (previous != null) {
+            return previous.downtime();
         }
-        return earlier;
+        return stateFile == null ? 0 : stateFile.downtime();
     }
 
     private UdpNode launch(
@@ -170,11 +177,21 @@ final class NodeLifecycle {
             @Nullable StateFile stateFile)
             throws IOException {
         boolean isDaemon = config.daemon == null ? Thread.currentThread().isDaemon() : config.daemon;
+        boolean hasMissedDeletions = StateFile.checkAge(
+                downtime(previous, stateFile), from.snapshot(), config.get(Parameter.TOMBSTONE_RETENTION));
+
         return new UdpNode(
                 listen,
                 (port, now) -> {
                     Machine machine = new Machine(machineConfig(port, keyFile), now, from.snapshot(), from.seen());
                     machine.inheritRegistrations(config.leaseMs);
+                    if (hasMissedDeletions) {
+                        machine.expectMissedDeletions();
+                    }
+                    if (stateFile != null) {
+                        // The journal begins here, with the queued writes.
+                        machine.takeStored();
+                    }
                     if (previous != null) {
                         machine.inheritWrites(previous.call((ended, _) -> ended));
                     }
@@ -288,6 +305,14 @@ final class NodeLifecycle {
 
         hook.afterWrite();
         return isWritten;
+    }
+
+    /**
+     * Returns whether a registration would have to end at once, because the JVM is exiting. Must be called within a
+     * {@link #write}.
+     */
+    boolean haveRegistrationsEnded() {
+        return config.leaseMs == 0 && requireNonNull(exitHook).isExiting();
     }
 
     private void requireActive(UdpNode run, String action) {

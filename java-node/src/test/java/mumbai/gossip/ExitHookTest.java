@@ -6,11 +6,14 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
 import mumbai.gossip.config.Parameter;
+import mumbai.gossip.runtime.StateFile;
+import mumbai.gossip.wire.Entry;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
@@ -63,8 +66,12 @@ class ExitHookTest {
             assertEquals(WRITES, peer.getAll("key/").size(), Files.readString(log));
             assertEquals(Ending.OWN_HOOK_WRITES == ending, peer.getClusterData("late") != null);
             assertEquals(Map.of(), peer.getAll("api/"));
-            String saved = Files.readString(folder.resolve("state.json"));
-            assertTrue(peer.getAll("").keySet().stream().allMatch(saved::contains));
+            List<Entry> saved =
+                    StateFile.inspect(folder, "", Long.MAX_VALUE, () -> false).entries();
+            assertTrue(saved.stream()
+                    .map(Entry::key)
+                    .toList()
+                    .containsAll(peer.getAll("").keySet()));
         }
     }
 
@@ -103,6 +110,7 @@ class ExitHookTest {
                     .anyMatch(thread -> thread.getName().equals("mumbai-gossip-exit")));
             node.setLocalData("late", 1);
             node.register("api/late", 1);
+            node.register("key/0", "would replace a permanent value");
         }
     }
 }

@@ -17,6 +17,8 @@ import java.util.ArrayList;
 import java.util.List;
 import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
 import mumbai.gossip.config.Parameter;
+import mumbai.gossip.runtime.StateFile;
+import mumbai.gossip.wire.Entry;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -87,6 +89,52 @@ public class SavedStateTest {
     }
 
     @Test
+    void ownAndConfirmedWritesAreSavedWithoutASnapshot() throws Exception {
+        MumbaiGossipProtocol node = node(0, saving());
+        node.start();
+        obstructSaves(file().getParent());
+        MumbaiGossipProtocol job = node(
+                0,
+                GossipConfig.builder().seed("127.0.0.1", node.getLocalAddress().getPort()));
+        job.start();
+
+        job.setLocalData("theirs", 1);
+        job.flush(PATIENCE);
+        assertEquals(List.of("theirs"), savedKeys());
+        node.setLocalData("own", 1);
+        assertEquals(List.of("theirs", "own"), savedKeys());
+    }
+
+    private List<String> savedKeys() throws IOException {
+        return StateFile.inspect(file().getParent(), "", Long.MAX_VALUE, () -> false).entries().stream()
+                .map(Entry::key)
+                .toList();
+    }
+
+    @Test
+    void aNodeThatWasDownForLongIsReadyOnlyWithoutTheKeysThatWereDeleted() throws Exception {
+        MumbaiGossipProtocol before = node(0, saving());
+        before.setLocalData("deleted", 1);
+        before.start();
+        before.stop();
+
+        MumbaiGossipProtocol peer = node(0, GossipConfig.builder().set(Parameter.TOMBSTONE_RETENTION, RETENTION));
+        peer.start();
+        peer.setLocalData("deleted", 2);
+        peer.deleteLocalData("deleted");
+        // The peer archives the tombstone at its next tick after the retention.
+        Thread.sleep(RETENTION.multipliedBy(3));
+
+        MumbaiGossipProtocol node = node(
+                0,
+                saving().set(Parameter.TOMBSTONE_RETENTION, RETENTION)
+                        .seed("127.0.0.1", peer.getLocalAddress().getPort()));
+        node.start();
+        assertTrue(node.awaitLoaded(PATIENCE));
+        assertNull(node.getClusterData("deleted"));
+    }
+
+    @Test
     void aNodeThatIsItsOnlySeedRefusesADamagedFileAndLeavesItInPlace() throws Exception {
         damageState();
         int port = freePort();
@@ -128,8 +176,12 @@ public class SavedStateTest {
         try (DatagramSocket silent = new DatagramSocket(0, InetAddress.ofLiteral("127.0.0.1"))) {
             for (int run = 0; run < 2; run++) {
                 MumbaiGossipProtocol node = node(0, saving().seed("127.0.0.1", silent.getLocalPort()));
-                node.start();
-                node.stop();
+                node.setLocalData("queued/" + run, 1);
+                for (int start = 0; start < 2; start++) {
+                    node.start();
+                    node.setLocalData("written/" + run + start, 1);
+                    node.stop(Duration.ZERO);
+                }
                 assertThrows(IllegalArgumentException.class, node(0, saving())::start);
             }
         }
@@ -142,7 +194,10 @@ public class SavedStateTest {
         node.start();
         assertTrue(node.awaitLoaded(PATIENCE));
         node.stop();
-        node(0, saving()).start();
+
+        MumbaiGossipProtocol recovered = node(0, saving());
+        recovered.start();
+        assertEquals(6, recovered.statistics().entries());
     }
 
     @Test

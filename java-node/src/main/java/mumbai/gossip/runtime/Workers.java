@@ -8,7 +8,6 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
-import mumbai.gossip.protocol.Snapshot;
 import mumbai.gossip.protocol.State;
 import mumbai.gossip.protocol.Status;
 import mumbai.gossip.wire.Keyring;
@@ -23,13 +22,8 @@ final class Workers {
     /** Seconds between two look-ups while nothing suggests that a name has changed. */
     private static final int LOOKUP_SECONDS = 60;
 
-    /** The shortest pause between two saves, in milliseconds. */
-    private static final long SHORTEST_STATE_PAUSE = 1_000;
-    /** The longest pause between two saves, in milliseconds. A state that is slow to write is saved less often. */
-    private static final long LONGEST_STATE_PAUSE = 10_000;
-
-    /** The pause after a save is this many times as long as the save took, within the limits above. */
-    private static final int STATE_PAUSE_FACTOR = 20;
+    /** The pause between two fsyncs of the journal. The other half of a second is left for the fsync itself. */
+    private static final long SYNC_PAUSE_MILLIS = 500;
     /** Seconds between two reports of the datagrams that the first key did not seal. */
     private static final int SEAL_REPORT_SECONDS = 60;
     /** How long a stop waits for a DNS lookup or a read of the key file that is in progress. */
@@ -41,8 +35,6 @@ final class Workers {
     private final CountDownLatch ended = new CountDownLatch(1);
     /** Has a permit when there is a seed that was not looked up. */
     private final Semaphore newSeeds = new Semaphore(1);
-    /** The pause before the state is saved again, in milliseconds. */
-    private long statePause = SHORTEST_STATE_PAUSE;
     /** Writes the last state when the node has stopped; null without a state file. */
     private NodeThread stateThread;
     /** Why the last state was not saved, or null. */
@@ -63,8 +55,9 @@ final class Workers {
         startThread("keys", () -> followKeys(keyFile, status), () -> {});
     }
 
-    /** Saves the state when it has changed and after {@link #stop}, and then closes the file. */
-    void startState(StateFile stateFile, Supplier<Snapshot> state) {
+    /** Syncs the journal, takes snapshots when they are due and after {@link #stop}, and then closes the file. */
+    void startState(StateFile stateFile, StateFile.Source state) {
+        startThread("journal", () -> syncJournal(stateFile), () -> {});
         stateThread = startThread("state", () -> keepState(stateFile, state), () -> {
             try (stateFile) {
                 stateFile.save(state);
@@ -195,19 +188,15 @@ final class Workers {
         }
     }
 
-    private void keepState(StateFile stateFile, Supplier<Snapshot> state) throws IOException, InterruptedException {
-        while (!ended.await(statePause, TimeUnit.MILLISECONDS)) {
-            saveChanges(stateFile, state);
+    private void syncJournal(StateFile stateFile) throws InterruptedException {
+        while (!ended.await(SYNC_PAUSE_MILLIS, TimeUnit.MILLISECONDS)) {
+            stateFile.syncJournal();
         }
     }
 
-    private void saveChanges(StateFile stateFile, Supplier<Snapshot> state) throws IOException {
-        long begin = System.nanoTime();
-        try {
-            stateFile.saveIfChanged(state);
-        } finally {
-            long pause = STATE_PAUSE_FACTOR * (System.nanoTime() - begin) / 1_000_000;
-            statePause = Math.clamp(pause, SHORTEST_STATE_PAUSE, LONGEST_STATE_PAUSE);
+    private void keepState(StateFile stateFile, StateFile.Source state) throws IOException, InterruptedException {
+        while (!ended.await(1, TimeUnit.SECONDS)) {
+            stateFile.saveIfDue(state);
         }
     }
 }

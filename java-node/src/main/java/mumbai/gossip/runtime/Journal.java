@@ -1,0 +1,187 @@
+package mumbai.gossip.runtime;
+
+import java.io.Closeable;
+import java.io.IOException;
+import java.io.OutputStream;
+import java.nio.channels.FileChannel;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.LinkOption;
+import java.nio.file.NoSuchFileException;
+import java.nio.file.Path;
+import java.nio.file.StandardOpenOption;
+import java.time.Instant;
+import java.time.temporal.ChronoUnit;
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import mumbai.gossip.wire.Entry;
+
+/**
+ * Appends the entries that a node stores to {@code journal.N}, where N is the number that the latest snapshot names or
+ * is about to name. {@link JournalFiles} has the format and the replay.
+ *
+ * <p>A journal has a <em>gap</em> if it may lack an entry. Only a snapshot repairs that. The node appends under its
+ * lock, so this class never holds its monitor during an fsync.
+ */
+final class Journal implements Closeable {
+    private static final System.Logger LOGGER = new BackgroundLogger(Journal.class);
+
+    private final Path directory;
+    private final JournalFiles files;
+    private final DirectoryLock lock;
+    /** The journals that have changed since their last fsync. Its monitor is held during a {@link #sync}. */
+    private final Set<Path> unsynced = ConcurrentHashMap.newKeySet();
+
+    /** Whether a journal was created since the directory's last fsync. */
+    private volatile boolean hasNewFile;
+
+    /** The default is greater than any number in an earlier snapshot of this directory, such as a backup. */
+    private long number = ChronoUnit.MICROS.between(Instant.EPOCH, Instant.now());
+    /** Null until the first append to this journal. Unlike a channel, it survives an interrupt of the writer. */
+    private OutputStream out;
+    /** The bytes that were appended since {@link #beginSnapshot}. */
+    private long bytes;
+    /** Why the journal has a gap, or null. */
+    private IOException gap;
+
+    private boolean isClosed;
+
+    Journal(Path directory, DirectoryLock lock) {
+        this.directory = directory;
+        this.files = new JournalFiles(directory);
+        this.lock = lock;
+    }
+
+    /** Continues with the last journal of a previous run. */
+    synchronized void continueAt(long last) {
+        number = last;
+    }
+
+    synchronized long number() {
+        return number;
+    }
+
+    synchronized long bytes() {
+        return bytes;
+    }
+
+    /** Adds entries with one write, after which they survive a crash of the process. A failure leaves a gap. */
+    synchronized void append(List<Entry> entries) {
+        if (entries.isEmpty() || isClosed) {
+            return;
+        }
+
+        try {
+            if (lock.isReplaced()) {
+                throw new IOException("another node may be using the directory");
+            }
+            if (out == null) {
+                out = open();
+            }
+
+            byte[] lines = JournalFiles.lines(entries).getBytes(StandardCharsets.UTF_8);
+            out.write(lines);
+            bytes += lines.length;
+            unsynced.add(files.path(number));
+        } catch (IOException e) {
+            gap = e;
+        }
+    }
+
+    private OutputStream open() throws IOException {
+        // After a backup was restored, the next journal can be a stale one, which a replay must not reach.
+        Files.deleteIfExists(files.path(number + 1));
+
+        Path file = files.path(number);
+        if (Files.isSymbolicLink(file)) {
+            Files.delete(file);
+        }
+        PrivateFiles.open(file, StandardOpenOption.CREATE, StandardOpenOption.WRITE, LinkOption.NOFOLLOW_LINKS)
+                .close();
+        hasNewFile = true;
+        return Files.newOutputStream(file, StandardOpenOption.APPEND, LinkOption.NOFOLLOW_LINKS);
+    }
+
+    /** Makes the appended entries survive a crash of the host. A failure leaves a gap. */
+    void sync() {
+        synchronized (unsynced) {
+            for (Path file : List.copyOf(unsynced)) {
+                unsynced.remove(file);
+                sync(file);
+            }
+
+            if (hasNewFile) {
+                hasNewFile = false;
+                PrivateFiles.syncDirectory(directory);
+            }
+        }
+    }
+
+    private void sync(Path file) {
+        try (FileChannel channel = FileChannel.open(file, StandardOpenOption.WRITE, LinkOption.NOFOLLOW_LINKS)) {
+            channel.force(/* metaData= */ false);
+        } catch (NoSuchFileException _) {
+            // A snapshot has replaced this journal, or else findGap() notices its removal.
+        } catch (IOException e) {
+            synchronized (this) {
+                gap = e;
+            }
+        }
+    }
+
+    /** Returns why the journal has a gap, or null if it has none. */
+    synchronized IOException findGap() {
+        if (out != null && !Files.exists(files.path(number))) {
+            closeFile();
+            gap = new IOException("the file was removed");
+        }
+        return gap;
+    }
+
+    /**
+     * Moves on to the journal that follows a snapshot. Nothing may be stored between this call and the snapshot.
+     *
+     * @param isRetry whether the last snapshot has failed. Its journal then serves again, so that journals do not pile
+     *     up, unless a gap would make an older line win against the new snapshot
+     */
+    synchronized void beginSnapshot(boolean isRetry) throws IOException {
+        boolean isReused = isRetry && findGap() == null;
+        boolean hasLines = files.path(number).toFile().length() > 0;
+        if (hasLines && !isReused) {
+            Files.deleteIfExists(files.path(number + 1));
+            number++;
+        }
+
+        closeFile();
+        bytes = 0;
+        gap = null;
+    }
+
+    /** Deletes the journals that a finished snapshot has replaced. */
+    void deleteOthers() {
+        try {
+            for (long other : files.numbers()) {
+                if (other != number() && !lock.isReplaced()) {
+                    Files.deleteIfExists(files.path(other));
+                }
+            }
+        } catch (IOException e) {
+            LOGGER.log(System.Logger.Level.DEBUG, "cannot delete an old journal", e);
+        }
+    }
+
+    private void closeFile() {
+        try (OutputStream _ = out) {
+            out = null;
+        } catch (IOException e) {
+            LOGGER.log(System.Logger.Level.DEBUG, "cannot close a journal", e);
+        }
+    }
+
+    @Override
+    public synchronized void close() {
+        isClosed = true;
+        closeFile();
+    }
+}

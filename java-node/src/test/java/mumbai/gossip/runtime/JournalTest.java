@@ -1,0 +1,210 @@
+package mumbai.gossip.runtime;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.io.IOException;
+import java.nio.channels.FileChannel;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.StandardOpenOption;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.List;
+import java.util.Map;
+import java.util.TreeMap;
+import java.util.stream.Collectors;
+import mumbai.gossip.RecordedLog;
+import mumbai.gossip.protocol.Snapshot;
+import mumbai.gossip.wire.Entry;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+import tools.jackson.databind.node.StringNode;
+
+/** The journals of a state directory, whose snapshot names journal 8 at first. */
+class JournalTest {
+    private static final String EMPTY = """
+            {"cluster":"","entries":{},"journal":8,"members":[],"updated":5,"version":1}""";
+
+    private final Map<String, Entry> store = new TreeMap<>();
+    private final StateFile.Source source = action -> {
+        action.run();
+        return new Snapshot(5, List.of(), List.copyOf(store.values()));
+    };
+
+    @TempDir
+    private Path folder;
+
+    private StateFile file;
+
+    @BeforeEach
+    void start() throws IOException {
+        Files.writeString(folder.resolve("state.json"), EMPTY);
+        file = new StateFile(folder, "");
+        file.read(() -> true);
+        file.save(source);
+    }
+
+    @AfterEach
+    void close() {
+        file.close();
+    }
+
+    private void write(String key, String value) throws Exception {
+        Entry entry = Entry.of(key, new StringNode(value), 6, "a", /* deleted= */ false, /* registered= */ false);
+        store.put(key, entry);
+        file.append(List.of(entry));
+    }
+
+    private static String line(String key, String value, int timestamp) {
+        return "\n{\"%s\":{\"sourceNode\":\"a\",\"timestamp\":%d,\"value\":\"%s\"}}".formatted(key, timestamp, value);
+    }
+
+    private static Map<String, String> values(Snapshot snapshot) {
+        return snapshot.entries().stream()
+                .collect(Collectors.toMap(Entry::key, entry -> entry.value().stringValue()));
+    }
+
+    /** Returns what a new run loads after a crash, which is also what `validate` sees. */
+    private Map<String, String> afterCrash() throws IOException {
+        Snapshot inspected = StateFile.inspect(folder, "", Long.MAX_VALUE, () -> true);
+        file.close();
+        file = new StateFile(folder, "");
+        assertEquals(inspected, file.read(() -> true));
+        return values(inspected);
+    }
+
+    private Path journal(long number) {
+        return new JournalFiles(folder).path(number);
+    }
+
+    private List<Long> journals() throws IOException {
+        return new JournalFiles(folder).numbers();
+    }
+
+    @Test
+    void aWriteSurvivesACrashEvenFromAnInterruptedThreadAndASnapshotReplacesItsJournal() throws Exception {
+        Thread.currentThread().interrupt();
+        write("é", "ü");
+        assertTrue(Thread.interrupted());
+        assertEquals(line("é", "ü", 6), Files.readString(journal(8)));
+        if (PrivateFiles.hasModes(folder)) {
+            assertEquals(PosixFilePermissions.fromString("rw-------"), Files.getPosixFilePermissions(journal(8)));
+        }
+        assertEquals(Map.of("é", "ü"), afterCrash());
+
+        file.save(source);
+        assertEquals(List.of(), journals());
+        assertTrue(Files.readString(folder.resolve("state.json")).contains("\"journal\":9,"));
+    }
+
+    @Test
+    void consecutiveJournalsAreReplayedInOrder() throws Exception {
+        String registration = line("service", "up", 7).replace("{\"source", "{\"registered\":true,\"source");
+        Files.writeString(journal(7), line("older", "stale", 6));
+        Files.writeString(journal(8), line("k", "fast clock", 9) + line("service", "maintenance", 6));
+        Files.writeString(journal(9), line("k", "corrected", 6) + registration);
+        Files.writeString(journal(11), line("k", "stale", 10));
+        assertEquals(Map.of("k", "corrected"), afterCrash());
+
+        Files.writeString(folder.resolve("state.json"), EMPTY.replace("\"journal\":8,", ""));
+        assertEquals(Map.of(), afterCrash());
+    }
+
+    @Test
+    void aTornLineCostsNoOtherAndIsReportedUnlessItIsTheLast() throws Exception {
+        String torn = "\n{\"\u00c3";
+        String text = line("a", "1", 6) + "\0\0" + torn;
+        try (RecordedLog log = new RecordedLog(StateFile.class)) {
+            Files.writeString(journal(8), text, StandardCharsets.ISO_8859_1);
+            assertEquals(Map.of("a", "1"), afterCrash());
+            assertFalse(log.contains("invalid"));
+
+            write("b", "2");
+            assertEquals(Map.of("a", "1", "b", "2"), afterCrash());
+            assertTrue(log.contains("journal.8 has invalid lines: skipping 1, starting with line 3"));
+        }
+    }
+
+    @Test
+    void aStaleJournalIsNotReplayedAfterABackupWasRestored() throws Exception {
+        Files.writeString(journal(9), line("k", "stale", 9));
+        write("k", "new");
+        assertEquals(Map.of("k", "new"), afterCrash());
+    }
+
+    @Test
+    void aLargeStoreIsRewrittenOnlyOnceItsJournalIsAsLarge() throws Exception {
+        // A snapshot of this size is otherwise due after two minutes.
+        int count = 22_000;
+        for (int i = 0; i < count; i++) {
+            write("k" + i, "x".repeat(500));
+        }
+        file.saveIfDue(source);
+
+        write("k0", "small");
+        file.saveIfDue(source);
+        assertEquals(List.of(9L), journals());
+
+        for (int i = 0; i < count; i++) {
+            write("k" + i, "y".repeat(500));
+        }
+        file.saveIfDue(source);
+        assertEquals(List.of(), journals());
+    }
+
+    @Test
+    void failingSnapshotsLoseNothingAndShareOneJournal() throws Exception {
+        Path obstacle = Files.createDirectory(folder.resolve("state.json.new"));
+        for (String value : List.of("1", "2", "3")) {
+            write("k", value + "x".repeat(100));
+            assertThrows(IOException.class, () -> file.saveIfDue(source));
+        }
+        write("k", "last");
+        assertEquals(List.of(8L, 9L), journals());
+        assertEquals(Map.of("k", "last"), values(StateFile.inspect(folder, "", Long.MAX_VALUE, () -> true)));
+
+        // The journal misses this write, so its lines must not be replayed over the next snapshot.
+        Files.delete(folder.resolve("lock"));
+        Files.createFile(folder.resolve("lock"));
+        write("k", "missed");
+        Files.delete(obstacle);
+        file.saveIfDue(source);
+        assertEquals(Map.of("k", "missed"), afterCrash());
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"state.json", "journal.9", "lock"})
+    void aRemovedFileMakesASnapshotDue(String name) throws Exception {
+        for (int i = 0; i < 2_000; i++) {
+            write("k" + i, "x".repeat(500));
+        }
+        file.save(source);
+        write("late", "1");
+
+        Files.delete(folder.resolve(name));
+        file.saveIfDue(source);
+        assertTrue(Files.readString(folder.resolve("state.json")).contains("late"));
+        assertTrue(Files.exists(folder.resolve("lock")));
+    }
+
+    @Test
+    void aNodeThatHasLostItsDirectoryChangesNothingThere() throws Exception {
+        Files.delete(folder.resolve("lock"));
+        try (FileChannel other =
+                FileChannel.open(folder.resolve("lock"), StandardOpenOption.CREATE_NEW, StandardOpenOption.WRITE)) {
+            other.lock();
+            Files.writeString(journal(8), line("k", "theirs", 6));
+
+            write("k", "ours");
+            assertThrows(IOException.class, () -> file.save(source));
+            assertEquals(Map.of("k", "theirs"), values(StateFile.inspect(folder, "", Long.MAX_VALUE, () -> true)));
+        }
+    }
+}
