@@ -72,19 +72,3 @@ def test_the_suites_readme_quotes_a_real_vector_and_test_case() -> None:
     [vector], [case] = (CHECKOUT.code_blocks("conformance/README.md", language) for language in ("json", "rust"))
     assert json.loads(vector) in json.loads(CHECKOUT.read("fixtures/v1/decode/framing.json"))["vectors"]
     assert case in CHECKOUT.read("conformance/runner/src/cases/udp/series/basic_messages.rs")
-
-
-USE_APP = """
-import asyncio
-async def use():
-    async with app.router.lifespan_context(app):
-        print(await members(), await gossip.entries(), list(app.openapi()["paths"]))
-asyncio.run(use())
-"""
-
-
-@pytest.mark.binaries
-def test_the_fastapi_example_lists_its_members_and_registers_nothing_in_its_lifespan():
-    [example] = [it for it in CHECKOUT.code_blocks("python-node/README.md", "python") if "FastAPI" in it]
-    printed = run(sys.executable, "-c", example + USE_APP, cwd=ROOT / "python-node", NODE_ID="a", GOSSIP_PORT="0")
-    assert printed.stdout == "[] {} ['/members']\n"

@@ -1,42 +1,48 @@
+import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
 import mumbai.gossip.MumbaiGossipProtocol;
 import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
 import org.springframework.beans.factory.annotation.Value;
 import org.springframework.boot.SpringApplication;
-import org.springframework.boot.builder.SpringApplicationBuilder;
-import org.springframework.boot.context.event.ApplicationReadyEvent;
-import org.springframework.context.ApplicationContext;
-import org.springframework.context.ApplicationEvent;
-import org.springframework.context.ApplicationListener;
+import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.SmartLifecycle;
 import org.springframework.context.annotation.Bean;
-import org.springframework.context.event.ContextClosedEvent;
+import org.springframework.web.bind.annotation.GetMapping;
+import org.springframework.web.bind.annotation.RestController;
 
-/** The application into which test_install.py inserts the beans of java-node/README.md. */
+/** The application into which test_install.py inserts the beans and the flush of java-node/README.md. */
+@EnableAutoConfiguration
+@RestController
 public class Example {
     // BEANS
 
-    static class Child {}
+    private final ConfigurableApplicationContext context;
 
-    public static void main(String[] args) throws Exception {
-        var context = SpringApplication.run(Example.class, args);
+    Example(ConfigurableApplicationContext context) {
+        this.context = context;
+    }
+
+    @GetMapping("/enable")
+    String enable() {
         var node = context.getBean(MumbaiGossipProtocol.class);
-        String seedHost = context.getEnvironment().getProperty("gossip.seed");
-        Path keyFile = Path.of(context.getEnvironment().getProperty("gossip.key-file"));
-        var config = GossipConfig.builder().keyFile(keyFile).build();
-        try (var seed = new MumbaiGossipProtocol("seed", seedHost, node.getLocalAddress().getPort(), config)) {
-            seed.start();
-            System.out.println("joined: " + (node.awaitLoaded(Duration.ofSeconds(40)) && !node.members().isEmpty()));
-        }
+        // FLUSH
+        return "flushed";
+    }
 
-        new SpringApplicationBuilder(Child.class).parent(context).run().close();
-        System.out.println("after a child context: " + node.getAll("api/"));
+    /** Stops the beans while the JVM keeps running, so that the library's shutdown hook plays no part. */
+    @GetMapping("/restart")
+    String restart() {
+        var node = context.getBean(MumbaiGossipProtocol.class);
+        var registration = context.getBean("registration", SmartLifecycle.class);
+        registration.stop();
+        String whileStopped = node.getAll("api/").toString();
+        registration.start();
+        return whileStopped + " " + node.getAll("api/");
+    }
 
-        // This listener is added last, so it runs after the listeners among the beans.
-        ApplicationListener<ApplicationEvent> last =
-                event -> System.out.println("while closing: " + node.getAll("api/") + ", running: " + node.isRunning());
-        context.addApplicationListener(last);
-        context.close();
-        System.out.println("closed, running: " + node.isRunning());
+    public static void main(String[] args) {
+        SpringApplication.run(Example.class, args);
     }
 }

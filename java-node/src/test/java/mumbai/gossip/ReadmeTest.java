@@ -29,6 +29,7 @@ import org.junit.jupiter.api.io.TempDir;
 /**
  * Compiles each Java example from the README's text, and runs it in a JVM of its own, on loopback. The recipes for
  * Spring Boot, SLF4J and Log4j run in {@code tests/install} instead, so that building the node does not download them.
+ * The Spring Boot application there also runs the example of a flush.
  */
 class ReadmeTest {
     private static final Pattern HEADING_OR_BLOCK = Pattern.compile("(?ms)^#+ (.*?)$|^```(\\w*)\\R(.*?)^```");
@@ -86,6 +87,7 @@ class ReadmeTest {
     void everyJavaExampleHasATest() throws IOException {
         List<String> tested = List.of(
                 "Run two nodes",
+                "Wait for replication",
                 "Watch keys",
                 "Watch members",
                 "Metadata",
