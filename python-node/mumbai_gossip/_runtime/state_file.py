@@ -10,62 +10,18 @@ A state directory holds these files:
 import contextlib
 import errno
 import itertools
-import json
-import math
 import os
 import time
-from collections.abc import Callable, Iterable, Iterator
-from typing import Any
+from collections.abc import Callable, Iterator
 
 from .._protocol.machine import Snapshot
-from .._wire.entry import Entry
-from .._wire.identifiers import is_address, is_integer
-from .._wire.json_text import NOT_JSON, canonical, parse
-from ..errors import Refused, Rejected
 from ..parameters import ConfigError
+from . import state_json
 from .literal_path import shell_advice
 from .state_lock import FILE_MODE, DirectoryInUse, StateLock, create_directories
 
-_VERSION = 1
 _DISK_FULL = (errno.ENOSPC, errno.EDQUOT)
 _TOUCH_INTERVAL_SECONDS = 60
-
-
-class _Damaged(Exception):
-    """Nothing in the file can be used. The message says why."""
-
-
-class _Repeating:
-    """An object in which names repeat. It is not a JSON value, so an entry with it is invalid."""
-
-    def __init__(self, pairs: list[tuple[str, Any]]) -> None:
-        self._pairs = pairs
-
-    def items(self) -> list[tuple[str, Any]]:
-        """All names with their values."""
-        return self._pairs
-
-
-def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any] | _Repeating:
-    members = dict(pairs)
-    return members if len(members) == len(pairs) else _Repeating(pairs)
-
-
-def _integer(token: str) -> float:
-    # Python refuses to convert very long integers, which would make the whole file unreadable.
-    return int(token) if len(token) <= 64 else math.inf
-
-
-_DECODER = json.JSONDecoder(object_pairs_hook=_object, parse_int=_integer)
-
-
-def _parse(data: bytes) -> dict[str, Any]:
-    """The fields of a file, in which single values may break the rules of chapter 3; empty if it is not an object."""
-    try:
-        found = _DECODER.decode(data.decode("utf-8-sig"))
-    except ValueError, RecursionError:
-        return {}
-    return found if type(found) is dict else {}
 
 
 def _read(path: str) -> bytes | None:
@@ -77,63 +33,6 @@ def _read(path: str) -> bytes | None:
         return None
     except OSError as why:
         raise OSError(f"cannot read {path}: {why.strerror}; check its owner and mode") from why
-
-
-def _checked_fields(path: str, data: bytes, own_cluster: str) -> dict[str, Any]:
-    """Raises _Damaged, or ConfigError for the state of a later version or of another cluster."""
-    found = _parse(data)
-    version = found.get("version")
-    cluster = found.get("cluster")
-    updated = found.get("updated")
-    if is_integer(version) and version > _VERSION:
-        raise ConfigError(
-            f"{path}: the file has format version {version}, but this node reads only version {_VERSION}; "
-            "upgrade the node, or use another state directory"
-        )
-
-    members = found.get("members")
-    entries = found.get("entries")
-    if (
-        not is_integer(version)
-        or version != _VERSION
-        or type(cluster) is not str
-        or not is_integer(updated)
-        or type(members) is not list
-        or not isinstance(entries, (dict, _Repeating))
-    ):
-        raise _Damaged(_describe_damage(data))
-
-    if cluster != own_cluster:
-        raise ConfigError(f"{path}: the state belongs to cluster `{cluster}`; use another state directory")
-    return found
-
-
-def _describe_damage(data: bytes) -> str:
-    if not data:
-        return "the file is empty"
-    try:
-        _DECODER.decode(data.decode("utf-8-sig"))
-    except (ValueError, RecursionError) as why:
-        return str(why)
-    return "it needs the fields version, cluster, updated, members and entries, each once and valid"
-
-
-def _entries(items: Iterable[tuple[str, Any]]) -> tuple[list[Entry], list[tuple[Any, str]]]:
-    """The valid entries, and the keys of the others with the reasons."""
-    valid: dict[str, Entry] = {}
-    skipped: list[tuple[Any, str]] = []
-    for key, item in items:
-        try:
-            entry = Entry(key, item)
-            # Nest the entry as deeply as a message does, because peers would reject a whole message that is too deep.
-            parse(f'{{"":{{"":{{{entry.text}}}}}}}'.encode())
-            if valid.setdefault(key, entry) is not entry:
-                raise Rejected("json.duplicate")
-        except (Refused, Rejected) as why:
-            skipped.append((key, why.reason))
-        except NOT_JSON:
-            skipped.append((key, "entry.shape"))
-    return list(valid.values()), skipped
 
 
 def _replace(path: str, temporary: str, data: bytes) -> None:
@@ -165,24 +64,6 @@ def _replace(path: str, temporary: str, data: bytes) -> None:
 def _warn_if_unexpanded(directory: str, warn: Callable[[str], None]) -> None:
     if advice := shell_advice(directory):
         warn(f"the state directory is literally {directory}{advice}")
-
-
-def _snapshot(fields: dict[str, Any]) -> tuple[Snapshot, str | None]:
-    """The valid part of a file, and a description of the rest. Raises _Damaged if all of its entries are invalid."""
-    entries, skipped = _entries(fields["entries"].items())
-    if skipped and not entries:
-        raise _Damaged("none of its entries is valid")
-
-    members = [member for member in fields["members"] if is_address(member)]
-    skipped += [(member, "envelope.address") for member in fields["members"] if not is_address(member)]
-
-    snapshot = Snapshot(fields["updated"], members, entries)
-    if not skipped:
-        return snapshot, None
-
-    name, reason = skipped[0]
-    first = f"{json.dumps(name, default=str)[:80]} ({reason})"
-    return snapshot, f"has invalid entries or members: skipping {len(skipped)}, starting with {first}"
 
 
 def _free_name_for_copy(path: str) -> str:
@@ -254,9 +135,9 @@ def inspect(
     if (data := _read(path)) is None:
         return None
     try:
-        snapshot, damage = _snapshot(_checked_fields(path, data, cluster))
+        snapshot, damage = state_json.decode(path, data, cluster)
         _check_age(StateLock(directory).downtime(), snapshot, retention, warn)
-    except _Damaged as cause:
+    except state_json.Damaged as cause:
         _check_recovery(path, str(cause), has_other_seed)
         snapshot, damage = None, f"is damaged, so the node would recover from its peers: {cause}"
 
@@ -323,8 +204,8 @@ class StateFile:
             return None
 
         try:
-            snapshot, skipped = _snapshot(_checked_fields(self._path, data, self._cluster))
-        except _Damaged as cause:
+            snapshot, skipped = state_json.decode(self._path, data, self._cluster)
+        except state_json.Damaged as cause:
             _check_recovery(self._path, str(cause), has_other_seed)
             self._set_aside(data, str(cause))
             self.was_damaged = True
@@ -403,15 +284,11 @@ class StateFile:
         if self._awaits_sync and not snapshot.entries:
             return
 
-        # Entries already have their canonical text, so they are spliced in before the other fields.
-        entries = ",".join([entry.text for entry in snapshot.entries])
-        others = canonical({"members": snapshot.members, "updated": snapshot.updated, "version": _VERSION})
-        text = f'{{"cluster":"{self._cluster}","entries":{{{entries}}},{others[1:]}\n'
-
+        data = state_json.encode(snapshot, self._cluster)
         try:
             # The directory may have been removed, and another node may have taken its place.
             self._lock.acquire()
-            _replace(self._path, self._path + ".new", text.encode())
+            _replace(self._path, self._path + ".new", data)
         except OSError as why:
             self.failed_saves += 1
             raise OSError(f"cannot write {self._path}: {why.strerror}") from why

@@ -1,0 +1,136 @@
+"""The format of `state.json`."""
+
+import json
+import math
+from collections.abc import Iterable
+from typing import Any
+
+from .._protocol.machine import Snapshot
+from .._wire.entry import Entry
+from .._wire.identifiers import is_address, is_integer
+from .._wire.json_text import NOT_JSON, canonical, parse
+from ..errors import Refused, Rejected
+from ..parameters import ConfigError
+
+_VERSION = 1
+
+
+class Damaged(Exception):
+    """Nothing in the file can be used. The message says why."""
+
+
+class _Repeating:
+    """An object in which names repeat. It is not a JSON value, so an entry with it is invalid."""
+
+    def __init__(self, pairs: list[tuple[str, Any]]) -> None:
+        self._pairs = pairs
+
+    def items(self) -> list[tuple[str, Any]]:
+        """All names with their values."""
+        return self._pairs
+
+
+def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any] | _Repeating:
+    members = dict(pairs)
+    return members if len(members) == len(pairs) else _Repeating(pairs)
+
+
+def _integer(token: str) -> float:
+    # Python refuses to convert very long integers, which would make the whole file unreadable.
+    return int(token) if len(token) <= 64 else math.inf
+
+
+_DECODER = json.JSONDecoder(object_pairs_hook=_object, parse_int=_integer)
+
+
+def parse_fields(data: bytes) -> dict[str, Any]:
+    """The fields of a file, in which single values may break the rules of chapter 3; empty if it is not an object."""
+    try:
+        found = _DECODER.decode(data.decode("utf-8-sig"))
+    except ValueError, RecursionError:
+        return {}
+    return found if type(found) is dict else {}
+
+
+def _checked_fields(path: str, data: bytes, own_cluster: str) -> dict[str, Any]:
+    """Raises Damaged, or ConfigError for the state of a later version or of another cluster."""
+    found = parse_fields(data)
+    version = found.get("version")
+    cluster = found.get("cluster")
+    updated = found.get("updated")
+    if is_integer(version) and version > _VERSION:
+        raise ConfigError(
+            f"{path}: the file has format version {version}, but this node reads only version {_VERSION}; "
+            "upgrade the node, or use another state directory"
+        )
+
+    members = found.get("members")
+    entries = found.get("entries")
+    if (
+        not is_integer(version)
+        or version != _VERSION
+        or type(cluster) is not str
+        or not is_integer(updated)
+        or type(members) is not list
+        or not isinstance(entries, (dict, _Repeating))
+    ):
+        raise Damaged(_describe_damage(data))
+
+    if cluster != own_cluster:
+        raise ConfigError(f"{path}: the state belongs to cluster `{cluster}`; use another state directory")
+    return found
+
+
+def _describe_damage(data: bytes) -> str:
+    if not data:
+        return "the file is empty"
+    try:
+        _DECODER.decode(data.decode("utf-8-sig"))
+    except (ValueError, RecursionError) as why:
+        return str(why)
+    return "it needs the fields version, cluster, updated, members and entries, each once and valid"
+
+
+def valid_entries(items: Iterable[tuple[str, Any]]) -> tuple[list[Entry], list[tuple[Any, str]]]:
+    """The valid entries, and the keys of the others with the reasons."""
+    valid: dict[str, Entry] = {}
+    skipped: list[tuple[Any, str]] = []
+    for key, item in items:
+        try:
+            entry = Entry(key, item)
+            # Nest the entry as deeply as a message does, because peers would reject a whole message that is too deep.
+            parse(f'{{"":{{"":{{{entry.text}}}}}}}'.encode())
+            if valid.setdefault(key, entry) is not entry:
+                raise Rejected("json.duplicate")
+        except (Refused, Rejected) as why:
+            skipped.append((key, why.reason))
+        except NOT_JSON:
+            skipped.append((key, "entry.shape"))
+    return list(valid.values()), skipped
+
+
+def decode(path: str, data: bytes, cluster: str) -> tuple[Snapshot, str | None]:
+    """The valid part of a file, and a description of the rest. Raises Damaged or ConfigError."""
+    fields = _checked_fields(path, data, cluster)
+    entries, skipped = valid_entries(fields["entries"].items())
+    if skipped and not entries:
+        raise Damaged("none of its entries is valid")
+
+    members = [member for member in fields["members"] if is_address(member)]
+    skipped += [(member, "envelope.address") for member in fields["members"] if not is_address(member)]
+
+    snapshot = Snapshot(fields["updated"], members, entries)
+    if not skipped:
+        return snapshot, None
+
+    name, reason = skipped[0]
+    first = f"{json.dumps(name, default=str)[:80]} ({reason})"
+    return snapshot, f"has invalid entries or members: skipping {len(skipped)}, starting with {first}"
+
+
+def encode(snapshot: Snapshot, cluster: str) -> bytes:
+    """The content of the file."""
+    # Entries already have their canonical text, so they are spliced in before the other fields.
+    entries = ",".join([entry.text for entry in snapshot.entries])
+    others = canonical({"members": snapshot.members, "updated": snapshot.updated, "version": _VERSION})
+    return f'{{"cluster":"{cluster}","entries":{{{entries}}},{others[1:]}\n'.encode()
