@@ -96,7 +96,7 @@ def own_node():
     ProductionGossipProtocol("worker", "127.0.0.1", 0).start()
 def main():
     node = start()
-    node._runtime._state_file.write = lambda *_, **__: os.getpid() == parent or os._exit(1)
+    node._runtime.state_file.write = lambda *_, **__: os.getpid() == parent or os._exit(1)
     in_worker("fork", own_node)
     write(node)
 parent = os.getpid()

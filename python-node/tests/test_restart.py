@@ -120,18 +120,23 @@ class Restarts(unittest.TestCase):
             a.set_local_data("k", 1)
             self.expect_text(self.folder / "a" / "state.json", '"k"')
 
-    def test_a_node_that_missed_deletions_warns(self) -> None:
-        with self.node("a") as node:
-            node.set_local_data("k", 1)
+    def test_a_node_expects_missed_deletions_after_a_long_downtime_until_it_has_been_ready(self) -> None:
+        def expects(node: ProductionGossipProtocol) -> bool:
+            with mock.patch.object(Machine, "expect_missed_deletions") as expect, node:
+                return expect.called
 
-        with self.node("a"), self.assertNoLogs("mumbai_gossip", "WARNING"):
-            pass
-
+        self.assertFalse(expects(first := self.node("a")))
+        self.assertFalse(expects(self.node("a")))
         two_days_ago = time.time() - 49 * 3600
         os.utime(self.folder / "a" / "lock", (two_days_ago, two_days_ago))
-        with self.assertLogs("mumbai_gossip", "WARNING") as logs, self.node("a"):
-            pass
-        self.assertIn("this node was down for 49 hours", logs.output[0])
+        self.assertTrue(expects(self.node("a", ((first.host, first.port),))))
+        self.assertTrue(expects(self.node("a")))
+        self.assertFalse(expects(self.node("a")))
+
+        in_memory = ProductionGossipProtocol("b", "127.0.0.1", 0)
+        self.assertEqual([expects(in_memory), expects(in_memory)], [False, False])
+        with mock.patch("time.time", return_value=time.time() + 49 * 3600):
+            self.assertTrue(expects(in_memory))
 
     def test_a_failed_write_leaves_the_last_file(self) -> None:
         file = self.open(self.folder)
@@ -149,7 +154,7 @@ class Restarts(unittest.TestCase):
         text = (
             '{"cluster":"c","entries":{"é":{"sourceNode":"a","timestamp":6,"value":"ü"},'
             '"gone":{"deleted":true,"sourceNode":"b","timestamp":7,"value":null}},'
-            '"members":["127.0.0.1:9100","[::1]:9101"],"updated":5,"version":1}\n'
+            '"journal":7,"members":["127.0.0.1:9100","[::1]:9101"],"updated":5,"version":1}\n'
         )
         (self.folder / "state.json").write_text(text, "utf-8")
 

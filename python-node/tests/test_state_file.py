@@ -19,6 +19,7 @@ from process import NodeProcess, run
 from support import eventually
 
 from mumbai_gossip import ConfigError, Parameters, ProductionGossipProtocol, StartError, StopError
+from mumbai_gossip._runtime import state_file
 from mumbai_gossip._runtime.state_file import StateFile
 from mumbai_gossip.aio import AsyncNode
 
@@ -121,18 +122,21 @@ def test_everything_that_a_node_creates_is_private(tmp_path: Path, silent_seed: 
     assert {path.name: mode(path) for path in directory.iterdir()} == dict.fromkeys(names, 0o600)
 
 
-@pytest.mark.parametrize("removes_directory", [False, True])
-def test_a_stop_saves_an_unchanged_state_that_was_removed(tmp_path: Path, removes_directory: bool) -> None:
+@pytest.mark.parametrize("removed", ["state.json", "lock", "journal.*", "*"])
+def test_a_running_node_makes_up_for_a_removed_file(tmp_path: Path, removed: str) -> None:
     directory = tmp_path / "state"
-    with new_node(directory) as node:
+    # No snapshot becomes due by itself.
+    with mock.patch.object(state_file, "_SNAPSHOT_BYTES_PER_SECOND", 1e-3), new_node(directory) as node:
         node.set_local_data("k", 1)
-    with new_node(directory):
-        (directory / "state.json").unlink()
-        if removes_directory:
-            shutil.rmtree(directory)
+        for path in list(directory.glob(removed)):
+            path.unlink()
+        if removed == "*":
+            directory.rmdir()
 
-    with new_node(directory) as node:
-        assert node.get_cluster_data("k") == 1
+        path = directory / "state.json"
+        eventually(lambda: path.exists() and '"k"' in path.read_text(), "the node takes a snapshot")
+        with pytest.raises(StartError, match="locked by another node"):
+            new_node(directory).start()
 
 
 def test_a_node_does_not_save_over_the_node_that_took_its_removed_directory(tmp_path: Path) -> None:
@@ -143,9 +147,10 @@ def test_a_node_does_not_save_over_the_node_that_took_its_removed_directory(tmp_
     with new_node(directory) as first:
         shutil.rmtree(directory)
         with new_node(directory):
+            first.set_local_data("first", 2)
             with pytest.raises(StopError, match="locked by another node"):
                 first.stop()
-            assert "first" not in (directory / "state.json").read_text()
+            assert not any("first" in path.read_text() for path in directory.iterdir())
 
 
 @pytest.mark.skipif(os.name != "posix", reason="needs fcntl")
@@ -167,6 +172,21 @@ def test_a_node_and_the_holder_of_an_fcntl_lock_exclude_each_other(tmp_path: Pat
             new_node(tmp_path).start()
         refused = subprocess.run(command, input=b"\n", capture_output=True, check=False)
         assert b"BlockingIOError" in refused.stderr
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux needs two locks")
+def test_a_node_does_not_refuse_itself_where_flock_is_a_record_lock(tmp_path: Path) -> None:
+    import fcntl
+
+    def flock_on_smb(descriptor: int, operation: int) -> None:
+        fcntl.lockf(descriptor, operation)
+
+    with (
+        mock.patch("fcntl.flock", flock_on_smb),
+        new_node(tmp_path),
+        pytest.raises(StartError, match="locked by another node"),
+    ):
+        new_node(tmp_path).start()
 
 
 @pytest.mark.parametrize("command", ["run", "validate"])
@@ -232,17 +252,21 @@ def test_a_node_with_a_damaged_state_keeps_every_copy_and_waits_for_its_peers(tm
 
 def test_a_state_stays_damaged_across_restarts_until_the_node_has_synced(tmp_path: Path, silent_seed: str) -> None:
     (tmp_path / "state.json").write_text("{")
-    for _ in range(2):
-        with new_node(tmp_path, silent_seed):
-            pass
+    for key in ("a", "b"):
+        node = new_node(tmp_path, silent_seed)
+        # The second run of a node object does not read the directory.
+        for run_number in range(2):
+            node.start()
+            node.set_local_data(f"{key}{run_number}", 1)
+            node.stop(0)
         with pytest.raises(ConfigError, match="is damaged"), new_node(tmp_path):
             pass
     assert [path.read_text() for path in tmp_path.glob("*.invalid*")] == ["{"]
 
     with ProductionGossipProtocol("empty", "127.0.0.1", 0) as peer, new_node(tmp_path, peer.address) as node:
         assert node.wait_until_loaded()
-    with new_node(tmp_path):
-        pass
+    with new_node(tmp_path) as node:
+        assert sorted(node.entries()) == ["a0", "a1", "b0", "b1"]
 
 
 def test_a_state_with_a_byte_order_mark_is_not_damaged(tmp_path: Path) -> None:
@@ -273,7 +297,7 @@ def test_the_first_stop_fails_if_writes_are_neither_saved_nor_confirmed(tmp_path
     )
     node.stop()
 
-    assert os.listdir(tmp_path) == ["lock"]
+    assert not list(tmp_path.glob("state.json*"))
     # The port and the lock are free, and this node has nothing to lose.
     with new_node(tmp_path, port=node.port):
         pass

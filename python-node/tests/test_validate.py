@@ -9,7 +9,7 @@ from process import run
 
 # A state with one valid and one invalid entry.
 STATE = (
-    '{"cluster":"","members":[],"updated":5,"version":1,'
+    '{"cluster":"","journal":7,"members":[],"updated":5,"version":1,'
     '"entries":{"bad":5,"k":{"sourceNode":"a","timestamp":5,"value":1}}}'
 )
 
@@ -54,14 +54,15 @@ def test_a_state_directory_that_cannot_be_created_or_is_full_gets_the_error_of_r
 
 def test_a_state_gets_the_warnings_of_run_and_stays_unchanged(tmp_path: Path) -> None:
     (tmp_path / "state.json").write_text(STATE)
+    (tmp_path / "journal.7").write_text("\ntorn\ntorn")
     (tmp_path / "lock").touch()
     os.utime(tmp_path / "lock", (1, 1))
 
     log = run("validate", "--id=a", f"--state-dir={tmp_path}").stderr
     assert "has invalid entries" in log
-    assert "this node was down for" in log
+    assert "journal.7 has invalid lines" in log
 
-    assert sorted(os.listdir(tmp_path)) == ["lock", "state.json"]
+    assert sorted(os.listdir(tmp_path)) == ["journal.7", "lock", "state.json"]
     assert (tmp_path / "state.json").read_text() == STATE
     assert (tmp_path / "lock").stat().st_mtime == 1
 

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import random
+import time
 from collections.abc import Callable, Iterable
 from typing import Any
 
@@ -107,10 +108,12 @@ class Startup:
         # The system's random source, because an attacker must not be able to predict a `pingId`.
         machine = Machine(config, read_clocks(), random.SystemRandom(), earlier)
         machine.set_receive_buffer(sockets.receive_buffer)
+        if earlier is not None and 1000 * self._downtime(state_file) > config.parameters.tombstone_retention:
+            machine.expect_missed_deletions()
         if self._runtime is not None:
             machine.inherit_writes(self._runtime.machine)
         if state_file is not None:
-            state_file.write_first(machine.snapshot())
+            state_file.save_first(machine)
         self._apply_queued_writes(machine)
 
         self._key_file = key_path
@@ -177,13 +180,18 @@ class Startup:
         return False
 
     def _previous_run(self, state_file: StateFile | None, has_other_seed: Callable[[], bool]) -> Snapshot | None:
-        if self._runtime is not None:
-            return self._runtime.machine.snapshot()
+        if self._runtime is None:
+            return state_file.read(has_other_seed) if state_file else None
 
-        snapshot = state_file.read(has_other_seed) if state_file else None
-        if state_file and snapshot:
-            state_file.check_age(snapshot, self._tuning.parameters().tombstone_retention)
-        return snapshot
+        if state_file is not None and self._runtime.state_file is not None:
+            state_file.continue_from(self._runtime.state_file)
+        return self._runtime.machine.snapshot()
+
+    def _downtime(self, state_file: StateFile | None) -> float:
+        """Returns the seconds since the previous run."""
+        if state_file is not None:
+            return state_file.downtime
+        return time.time() - self._runtime.stopped_at if self._runtime else 0
 
     def _apply_queued_writes(self, machine: Machine) -> None:
         self._queued.apply_to(machine)

@@ -1,8 +1,9 @@
-"""The file from which a node continues after a restart.
+"""The directory from which a node continues after a restart.
 
 A state directory holds these files:
 
 - `state.json` is the last snapshot. Each write goes to `state.json.new` first, and replaces it atomically.
+- `journal.N` has the entries that were stored after that snapshot.
 - `state.json.invalid`, `state.json.invalid.2` and so on keep files that were damaged in whole or in part.
 - `lock` keeps other nodes out.
 """
@@ -10,55 +11,22 @@ A state directory holds these files:
 import contextlib
 import errno
 import itertools
+import math
 import os
 import time
 from collections.abc import Callable, Iterator
 
-from .._protocol.machine import Snapshot
+from .._protocol.machine import Machine, Snapshot
 from ..parameters import ConfigError
-from . import state_json
+from . import journal, state_json
+from .disk import FILE_MODE, create_directories, read_if_present, replace
 from .literal_path import shell_advice
-from .state_lock import FILE_MODE, DirectoryInUse, StateLock, create_directories
+from .state_lock import DirectoryInUse, StateLock
 
 _DISK_FULL = (errno.ENOSPC, errno.EDQUOT)
 _TOUCH_INTERVAL_SECONDS = 60
-
-
-def _read(path: str) -> bytes | None:
-    """None if there is no file."""
-    try:
-        with open(path, "rb") as file:
-            return file.read()
-    except FileNotFoundError:
-        return None
-    except OSError as why:
-        raise OSError(f"cannot read {path}: {why.strerror}; check its owner and mode") from why
-
-
-def _replace(path: str, temporary: str, data: bytes) -> None:
-    """Replaces a file atomically and durably. Raises OSError."""
-    # Unlink rather than open whatever has the temporary name, because it may be a link to another file.
-    with contextlib.suppress(OSError):
-        os.unlink(temporary)
-    try:
-        with open(temporary, "xb", opener=lambda name, flags: os.open(name, flags, FILE_MODE)) as file:
-            file.write(data)
-            file.flush()
-            os.fsync(file.fileno())
-        os.replace(temporary, path)
-    except OSError:
-        # A partial file would keep a full disk full.
-        with contextlib.suppress(OSError):
-            os.unlink(temporary)
-        raise
-
-    # Windows and some network file systems cannot flush a directory, and the file has been replaced either way.
-    with contextlib.suppress(OSError):
-        directory = os.open(os.path.dirname(path) or ".", os.O_RDONLY)
-        try:
-            os.fsync(directory)
-        finally:
-            os.close(directory)
+# Snapshots write at most this much more than the journal does, which still saves a small store every second.
+_SNAPSHOT_BYTES_PER_SECOND = 100_000
 
 
 def _warn_if_unexpanded(directory: str, warn: Callable[[str], None]) -> None:
@@ -85,12 +53,14 @@ def _check_recovery(path: str, cause: str, has_other_seed: Callable[[], bool]) -
         )
 
 
-def _check_age(away: float, snapshot: Snapshot, retention: int, warn: Callable[[str], None]) -> None:
-    if 1000 * away > retention and not all(entry.deleted for entry in snapshot.entries):
-        warn(
-            f"this node was down for {away / 3600:.0f} hours, so it may serve keys that were deleted in the meantime "
-            "until a peer has synced with it; if no peer remembers a deletion, delete that key again"
-        )
+def _with_journals(
+    snapshot: Snapshot | None, directory: str, numbers: list[int], warn: Callable[[str], None]
+) -> Snapshot | None:
+    """Replays journals over a snapshot, or over nothing if the snapshot was damaged."""
+    if not numbers:
+        return snapshot
+    saved = snapshot or Snapshot(0, [], [])
+    return saved._replace(entries=journal.replay(directory, numbers, saved.entries, warn))
 
 
 @contextlib.contextmanager
@@ -119,7 +89,7 @@ def _is_writable(directory: str) -> bool:
 
 
 def inspect(
-    directory: str, cluster: str, retention: int, has_other_seed: Callable[[], bool], warn: Callable[[str], None]
+    directory: str, cluster: str, has_other_seed: Callable[[], bool], warn: Callable[[str], None]
 ) -> Snapshot | None:
     """The state with which a node would start. Neither changes nor locks the directory."""
     _warn_if_unexpanded(directory, warn)
@@ -132,64 +102,70 @@ def inspect(
             raise OSError(unwritable)
         warn(unwritable)
 
-    if (data := _read(path)) is None:
+    if (data := read_if_present(path)) is None:
         return None
     try:
-        snapshot, damage = state_json.decode(path, data, cluster)
-        _check_age(StateLock(directory).downtime(), snapshot, retention, warn)
+        snapshot, first_journal, damage = state_json.decode(path, data, cluster)
+        numbers = journal.numbers_from(directory, first_journal)
     except state_json.Damaged as cause:
         _check_recovery(path, str(cause), has_other_seed)
         snapshot, damage = None, f"is damaged, so the node would recover from its peers: {cause}"
+        numbers = journal.all_numbers(directory)
 
     if damage:
         # A node does not start unless it can keep an invalid file under another name.
         if data and not is_writable:
             raise OSError(unwritable)
         warn(f"{path} {damage}")
-    return snapshot
+    return _with_journals(snapshot, directory, numbers, warn)
 
 
 class StateFile:
-    """`state.json` in a directory of this node. A crash leaves the last complete file."""
+    """The snapshot and the journal in a directory of this node. A crash leaves the last complete snapshot."""
 
     def __init__(self, directory: str, cluster: str, warn: Callable[[str], None]) -> None:
         """Creates a missing directory, and keeps other nodes from using it until `close`.
 
         `warn` gets a line for each problem. Raises OSError, and ConfigError if the path is that of a file.
         """
+        self._directory = directory
         self._path = os.path.join(directory, "state.json")
         self._cluster = cluster
         self._warn = warn
-        self._written: Snapshot | None = None
-        self.failed_saves = 0
-        # Whether `read` has found a damaged file, so that the node must sync with a peer.
-        self.was_damaged = False
-        # Whether the file is still damaged, and an empty store must not replace it, because the node has not synced.
-        self._awaits_sync = False
         self._lock = StateLock(directory)
+        self.journal = journal.Journal(directory, self._lock)
+        self.failed_saves = 0
+        # Whether the file is damaged. It must stay so until the node has synced with a peer, or a later run would be
+        # ready with only a part of the store.
+        self.awaits_sync = False
+
+        # The snapshot that is known to be in the file.
+        self._written: Snapshot | None = None
+        # When the next snapshot is due if the journal does not grow.
+        self._due = -math.inf
+        # Whether the last snapshot has failed, and its journal can serve the next.
+        self._may_reuse_journal = False
+        self._touched = -math.inf
 
         _warn_if_unexpanded(directory, warn)
         with _naming_directory(directory):
             create_directories(directory)
-            self._downtime = self._lock.downtime()
+            # The seconds since a node was last ready in this directory.
+            self.downtime = self._lock.downtime()
             try:
                 self._lock.acquire()
             except OSError as why:
                 if isinstance(why, DirectoryInUse) or not self._may_start_despite(why):
                     raise
                 self._lock.acquire_without_writing()
-        self._touch()
 
     def _may_start_despite(self, why: BaseException | None) -> bool:
         """An unwritable directory without a state is probably a wrong path, unless the disk is full."""
         return os.path.isfile(self._path) or (isinstance(why, OSError) and why.errno in _DISK_FULL)
 
-    def _touch(self) -> None:
-        self._touched = time.monotonic()
-        self._lock.touch()
-
     def close(self) -> None:
         """Lets other nodes use the directory."""
+        self.journal.close()
         self._lock.release()
 
     def read(self, has_other_seed: Callable[[], bool]) -> Snapshot | None:
@@ -199,22 +175,35 @@ class StateFile:
         read. Raises ConfigError if it is damaged and there is no such seed, if it belongs to another cluster, or if it
         has a later format version.
         """
-        data = _read(self._path)
+        data = read_if_present(self._path)
         if data is None:
             return None
 
         try:
-            snapshot, skipped = state_json.decode(self._path, data, self._cluster)
+            snapshot, first_journal, skipped = state_json.decode(self._path, data, self._cluster)
         except state_json.Damaged as cause:
             _check_recovery(self._path, str(cause), has_other_seed)
             self._set_aside(data, str(cause))
-            self.was_damaged = True
-            self._awaits_sync = True
-            return None
+            self.awaits_sync = True
+            numbers = journal.all_numbers(self._directory)
+            if numbers:
+                self.journal.number = numbers[-1] + 1
+            return _with_journals(None, self._directory, numbers, self._warn)
 
         if skipped:
             self._keep_copy(data, skipped)
-        return snapshot
+        numbers = journal.numbers_from(self._directory, first_journal)
+        if first_journal is not None:
+            self.journal.number = max(numbers, default=first_journal)
+            # If the first snapshot fails, the new journal could otherwise close the gap before a stale one.
+            self.journal.delete_all_but(numbers)
+        return _with_journals(snapshot, self._directory, numbers, self._warn)
+
+    def continue_from(self, previous: StateFile) -> None:
+        """Takes the place of `read` if the node object still has the entries of its previous run."""
+        self.awaits_sync = previous.awaits_sync
+        self.journal.number = max([previous.journal.number, *journal.all_numbers(self._directory)])
+        self.journal.failure = previous.journal.failure
 
     def _set_aside(self, data: bytes, cause: str) -> None:
         """Moves a damaged file's content to another name.
@@ -231,7 +220,7 @@ class StateFile:
             self._write_copy(copy, data)
         # If this fails, the damaged file serves as well as an empty one.
         with contextlib.suppress(OSError):
-            _replace(self._path, self._path + ".new", b"")
+            replace(self._path, self._path + ".new", b"")
         self._warn(f"{self._path} is damaged; renamed it to {copy} and recovering from peers: {cause}")
 
     def _link_to(self, name: str) -> bool:
@@ -248,7 +237,7 @@ class StateFile:
 
     def _write_copy(self, copy: str, data: bytes) -> None:
         try:
-            _replace(copy, self._path + ".new", data)
+            replace(copy, self._path + ".new", data)
         except OSError as why:
             raise OSError(f"cannot write {copy}: {why.strerror}") from why
 
@@ -258,39 +247,77 @@ class StateFile:
         self._write_copy(copy, data)
         self._warn(f"{self._path} {skipped}; saved a copy of the file as {copy}")
 
-    def mark_synced(self) -> None:
-        """Lets later writes replace a damaged file even if the store is empty."""
-        self._awaits_sync = False
+    def record_readiness(self, *, is_last: bool) -> None:
+        """Ends the `downtime` that the next run will see. Until a node is ready, it may still miss deletions."""
+        if is_last or time.monotonic() - self._touched > _TOUCH_INTERVAL_SECONDS:
+            self._touched = time.monotonic()
+            self._lock.touch()
 
-    def check_age(self, snapshot: Snapshot, retention: int) -> None:
-        """Warns if the node was down for longer than `retention`, in milliseconds, and may have deleted keys."""
-        _check_age(self._downtime, snapshot, retention, self._warn)
+    def check_files(self) -> None:
+        """Makes a snapshot due at once if a file has been removed. That snapshot also takes the lock again."""
+        self.journal.check()
+        with contextlib.suppress(OSError):
+            if self._lock.is_held() and os.path.exists(self._path):
+                return
+        self._forget_written()
+        # Another node may have used the journal's number.
+        self._may_reuse_journal = False
 
-    def write_first(self, snapshot: Snapshot) -> None:
-        """Like `write`, but only warns if the node can usefully run without saving."""
+    def _forget_written(self) -> None:
+        self._written = None
+        self._due = -math.inf
+
+    def is_due(self, machine: Machine) -> bool:
+        """Whether it is time for a snapshot. Hold the node's lock."""
+        if self.journal.failure is not None:
+            return True
+        if time.monotonic() + self.journal.growth / _SNAPSHOT_BYTES_PER_SECOND < self._due:
+            return False
+        return self.journal.growth > 0 or machine.snapshot() != self._written
+
+    def take_snapshot(self, machine: Machine, *, is_last: bool = False) -> Snapshot:
+        """Returns the state for `write`, and begins the journal that follows it. Hold the node's lock."""
+        snapshot = machine.snapshot()
+        self._forget_written()
+        if machine.is_synchronized:
+            self.awaits_sync = False
+        if not self.awaits_sync:
+            self.journal.switch(may_reuse=self._may_reuse_journal and not is_last)
+            self._may_reuse_journal = True
+        return snapshot
+
+    def save_first(self, machine: Machine) -> None:
+        """Saves a new machine's state. A failure is only a warning if the node can usefully run without saving."""
+        # The first call makes the machine list its entries for the journal.
+        machine.take_stored()
         try:
-            self.write(snapshot)
+            self.write(self.take_snapshot(machine))
         except OSError as why:
             if not self._may_start_despite(why.__cause__):
                 raise
             self._warn(f"{why}; starting anyway and retrying")
 
-    def write(self, snapshot: Snapshot, *, even_if_unchanged: bool = False) -> None:
-        """Replaces the file if the state changed; raises OSError."""
-        if time.monotonic() - self._touched > _TOUCH_INTERVAL_SECONDS:
-            self._touch()
-        if snapshot == self._written and not even_if_unchanged:
-            return
-        if self._awaits_sync and not snapshot.entries:
-            return
-
-        data = state_json.encode(snapshot, self._cluster)
+    def write(self, snapshot: Snapshot) -> None:
+        """Replaces the file, or relies on the journal while the file must stay damaged. Raises OSError."""
         try:
             # The directory may have been removed, and another node may have taken its place.
             self._lock.acquire()
-            _replace(self._path, self._path + ".new", data)
+            # If a reused journal lost its end, its older lines would undo the snapshot.
+            self.journal.sync(self.journal.number)
+            if not self.awaits_sync:
+                self._replace_snapshot(snapshot)
+            elif self.journal.failure is not None:
+                raise self.journal.failure.with_traceback(None)
         except OSError as why:
             self.failed_saves += 1
-            raise OSError(f"cannot write {self._path}: {why.strerror}") from why
+            path = self.journal.path if self.awaits_sync else self._path
+            raise OSError(f"cannot write {path}: {why.strerror}") from why
+
+    def _replace_snapshot(self, snapshot: Snapshot) -> None:
+        data = state_json.encode(snapshot, self._cluster, self.journal.number)
+        replace(self._path, self._path + ".new", data)
+        self.journal.delete_all_but([self.journal.number])
+
         self._written = snapshot
-        self._awaits_sync = False
+        self._due = time.monotonic() + len(data) / _SNAPSHOT_BYTES_PER_SECOND
+        self._may_reuse_journal = False

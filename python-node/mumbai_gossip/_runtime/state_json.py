@@ -3,7 +3,7 @@
 import json
 import math
 from collections.abc import Iterable
-from typing import Any
+from typing import Any, NamedTuple
 
 from .._protocol.machine import Snapshot
 from .._wire.entry import Entry
@@ -12,6 +12,7 @@ from .._wire.json_text import NOT_JSON, canonical, parse
 from ..errors import Refused, Rejected
 from ..parameters import ConfigError
 
+# The field `journal` needs no new version, so release 0.2.0 can open the file.
 _VERSION = 1
 
 
@@ -109,8 +110,18 @@ def valid_entries(items: Iterable[tuple[str, Any]]) -> tuple[list[Entry], list[t
     return list(valid.values()), skipped
 
 
-def decode(path: str, data: bytes, cluster: str) -> tuple[Snapshot, str | None]:
-    """The valid part of a file, and a description of the rest. Raises Damaged or ConfigError."""
+class Decoded(NamedTuple):
+    """The valid part of a file."""
+
+    snapshot: Snapshot
+    # The journal that follows the snapshot. Release 0.2.0 names none.
+    journal: int | None
+    # A description of the invalid parts, if there are any.
+    skipped: str | None
+
+
+def decode(path: str, data: bytes, cluster: str) -> Decoded:
+    """Reads the content of the file. Raises Damaged or ConfigError."""
     fields = _checked_fields(path, data, cluster)
     entries, skipped = valid_entries(fields["entries"].items())
     if skipped and not entries:
@@ -120,17 +131,20 @@ def decode(path: str, data: bytes, cluster: str) -> tuple[Snapshot, str | None]:
     skipped += [(member, "envelope.address") for member in fields["members"] if not is_address(member)]
 
     snapshot = Snapshot(fields["updated"], members, entries)
+    named = fields.get("journal")
+    journal = named if is_integer(named) and named > 0 else None
     if not skipped:
-        return snapshot, None
+        return Decoded(snapshot, journal, None)
 
     name, reason = skipped[0]
     first = f"{json.dumps(name, default=str)[:80]} ({reason})"
-    return snapshot, f"has invalid entries or members: skipping {len(skipped)}, starting with {first}"
+    description = f"has invalid entries or members: skipping {len(skipped)}, starting with {first}"
+    return Decoded(snapshot, journal, description)
 
 
-def encode(snapshot: Snapshot, cluster: str) -> bytes:
+def encode(snapshot: Snapshot, cluster: str, journal: int) -> bytes:
     """The content of the file."""
     # Entries already have their canonical text, so they are spliced in before the other fields.
     entries = ",".join([entry.text for entry in snapshot.entries])
     others = canonical({"members": snapshot.members, "updated": snapshot.updated, "version": _VERSION})
-    return f'{{"cluster":"{cluster}","entries":{{{entries}}},{others[1:]}\n'.encode()
+    return f'{{"cluster":"{cluster}","entries":{{{entries}}},"journal":{journal},{others[1:]}\n'.encode()

@@ -10,15 +10,13 @@ import struct
 import sys
 import time
 
+from .disk import FILE_MODE, NO_LINKS, create_directories
+
 try:
     import fcntl
 except ImportError:  # Windows
     fcntl = None  # type: ignore[assignment]
 
-# The store can hold secrets, so only the node's user may read what the node creates.
-FILE_MODE = 0o600
-_DIRECTORY_MODE = 0o700
-_NO_LINKS = getattr(os, "O_NOFOLLOW", 0)
 # Python lacks this constant of Linux if it was built against an old C library.
 _F_OFD_SETLK = 37
 # This is room for `struct flock` on any processor. Its first field is the type, and zeros select the whole file.
@@ -27,6 +25,9 @@ _LOCK_REQUEST = struct.Struct("h62x")
 
 class DirectoryInUse(OSError):
     """Another node holds the lock."""
+
+    def __init__(self) -> None:
+        super().__init__(errno.EWOULDBLOCK, "state directory is locked by another node; give each node its own")
 
 
 class StateLock:
@@ -45,7 +46,7 @@ class StateLock:
 
     def touch(self) -> None:
         """Records that the node is still running."""
-        # A failure only affects the warning about a long downtime.
+        # A failure only makes the next run expect missed deletions.
         with contextlib.suppress(OSError):
             os.utime(self._path)
 
@@ -54,19 +55,19 @@ class StateLock:
 
         Does nothing if this node holds the lock, unless the lock file has been removed since.
         """
-        if self._is_held():
+        if self.is_held():
             return
 
         self.release()
         create_directories(self._directory)
         if os.path.islink(self._path):
             os.unlink(self._path)
-        self._lock(os.open(self._path, os.O_CREAT | os.O_RDWR | _NO_LINKS, FILE_MODE), is_writable=True)
+        self._lock(os.open(self._path, os.O_CREAT | os.O_RDWR | NO_LINKS, FILE_MODE), is_writable=True)
 
     def acquire_without_writing(self) -> None:
         """Takes the lock in a directory that cannot be written, if it has a lock file. Raises DirectoryInUse."""
         try:
-            descriptor = os.open(self._path, os.O_RDONLY | _NO_LINKS)
+            descriptor = os.open(self._path, os.O_RDONLY | NO_LINKS)
         except OSError:
             return
         self._lock(descriptor, is_writable=False)
@@ -77,7 +78,12 @@ class StateLock:
         if descriptor >= 0:
             os.close(descriptor)
 
-    def _is_held(self) -> bool:
+    def is_lost(self) -> bool:
+        """Whether another node has made a new lock file. Raises OSError."""
+        return os.path.lexists(self._path) and not self.is_held()
+
+    def is_held(self) -> bool:
+        """Whether this node has locked the file that is in the directory now. Raises OSError."""
         try:
             return self._descriptor >= 0 and os.path.samestat(os.fstat(self._descriptor), os.stat(self._path))
         except FileNotFoundError:
@@ -90,23 +96,24 @@ class StateLock:
 
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            # Java takes an `fcntl` lock, which conflicts with `flock` everywhere but on Linux. Unlike an ordinary
-            # `fcntl` lock, this kind survives if the process opens and closes the file again.
             if sys.platform == "linux":
-                kind = fcntl.F_WRLCK if is_writable else fcntl.F_RDLCK
-                fcntl.fcntl(descriptor, _F_OFD_SETLK, _LOCK_REQUEST.pack(kind))
+                _add_record_lock(descriptor, fcntl.F_WRLCK if is_writable else fcntl.F_RDLCK)
         except OSError as why:
             # Other errors mean that the file system has no locks.
             if why.errno in (errno.EWOULDBLOCK, errno.EACCES):
                 self.release()
-                raise DirectoryInUse(
-                    why.errno, "state directory is locked by another node; give each node its own"
-                ) from why
+                raise DirectoryInUse from why
 
 
-def create_directories(directory: str) -> None:
-    """Works like `os.makedirs`, which would give the private mode only to the last directory."""
-    parent = os.path.dirname(directory)
-    if parent not in ("", directory) and not os.path.exists(parent):
-        create_directories(parent)
-    os.makedirs(directory, _DIRECTORY_MODE, exist_ok=True)
+def _add_record_lock(descriptor: int, kind: int) -> None:
+    """Excludes Java's `fcntl` lock, which conflicts with `flock` everywhere but on Linux.
+
+    Unlike an ordinary `fcntl` lock, this kind survives if the process opens and closes the file again.
+    """
+    request = _LOCK_REQUEST.pack(kind)
+    try:
+        fcntl.fcntl(descriptor, _F_OFD_SETLK, request)
+    except BlockingIOError, PermissionError:
+        # On SMB, the conflict can be with this node's own `flock`. There, either lock excludes both kinds.
+        fcntl.flock(descriptor, fcntl.LOCK_UN)
+        fcntl.fcntl(descriptor, _F_OFD_SETLK, request)

@@ -1,0 +1,57 @@
+"""Private and durable files for the state directory."""
+
+import contextlib
+import os
+
+# The store can hold secrets, so only the node's user may read what the node creates.
+FILE_MODE = 0o600
+_DIRECTORY_MODE = 0o700
+NO_LINKS = getattr(os, "O_NOFOLLOW", 0)
+
+
+def create_directories(directory: str) -> None:
+    """Works like `os.makedirs`, which would give the private mode only to the last directory."""
+    parent = os.path.dirname(directory)
+    if parent not in ("", directory) and not os.path.exists(parent):
+        create_directories(parent)
+    os.makedirs(directory, _DIRECTORY_MODE, exist_ok=True)
+
+
+def read_if_present(path: str) -> bytes | None:
+    """None if there is no file."""
+    try:
+        with open(path, "rb") as file:
+            return file.read()
+    except FileNotFoundError:
+        return None
+    except OSError as why:
+        raise OSError(f"cannot read {path}: {why.strerror}; check its owner and mode") from why
+
+
+def replace(path: str, temporary: str, data: bytes) -> None:
+    """Replaces a file atomically and durably. Raises OSError."""
+    # Unlink rather than open whatever has the temporary name, because it may be a link to another file.
+    with contextlib.suppress(OSError):
+        os.unlink(temporary)
+    try:
+        with open(temporary, "xb", opener=lambda name, flags: os.open(name, flags, FILE_MODE)) as file:
+            file.write(data)
+            file.flush()
+            os.fsync(file.fileno())
+        os.replace(temporary, path)
+    except OSError:
+        # A partial file would keep a full disk full.
+        with contextlib.suppress(OSError):
+            os.unlink(temporary)
+        raise
+    sync_directory(os.path.dirname(path) or ".")
+
+
+def sync_directory(path: str) -> None:
+    """Makes the names in a directory durable, except on Windows and on some network file systems."""
+    with contextlib.suppress(OSError):
+        directory = os.open(path, os.O_RDONLY)
+        try:
+            os.fsync(directory)
+        finally:
+            os.close(directory)

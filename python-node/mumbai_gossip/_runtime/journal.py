@@ -1,0 +1,195 @@
+"""The files `journal.N`, which hold the entries that a node has stored since its snapshot.
+
+Each entry is a line feed followed by `{"key":{…}}`, so a torn line never spoils the next. `state.json` names the
+journal that follows it. While a snapshot is being written, or after one has failed, `journal.N+1` continues that one.
+"""
+
+import codecs
+import contextlib
+import errno
+import itertools
+import os
+import re
+import time
+from collections.abc import Callable
+
+from .._wire.entry import Entry
+from .disk import FILE_MODE, NO_LINKS, read_if_present, sync_directory
+from .state_json import parse_fields, valid_entries
+from .state_lock import DirectoryInUse, StateLock
+
+_NAME = re.compile(r"journal\.([1-9][0-9]{0,15})")
+_APPEND = os.O_WRONLY | os.O_APPEND | NO_LINKS | getattr(os, "O_BINARY", 0)
+
+
+def _path(directory: str, number: int) -> str:
+    return os.path.join(directory, f"journal.{number}")
+
+
+def all_numbers(directory: str) -> list[int]:
+    """The numbers of all journals in a directory, in order."""
+    try:
+        with os.scandir(directory) as files:
+            names = [file.name for file in files if file.is_file(follow_symlinks=False)]
+    except OSError as why:
+        raise OSError(f"cannot read {directory}: {why.strerror}; check its owner and mode") from why
+    return sorted(int(match[1]) for match in map(_NAME.fullmatch, names) if match)
+
+
+def numbers_from(directory: str, first: int | None) -> list[int]:
+    """The numbers of the journals that follow a snapshot. Any other journal could undo a backup or a later write."""
+    if first is None:
+        return []
+    return list(itertools.takewhile(set(all_numbers(directory)).__contains__, itertools.count(first)))
+
+
+def replay(directory: str, numbers: list[int], saved: list[Entry], warn: Callable[[str], None]) -> list[Entry]:
+    """Applies journals to saved entries. Raises OSError.
+
+    The last line of a key wins, because a write after a corrected clock has a smaller timestamp.
+    """
+    entries = {entry.key: entry for entry in saved}
+    for number in numbers:
+        for entry in _read(_path(directory, number), warn):
+            if entry.registered:
+                entries.pop(entry.key, None)
+            else:
+                entries[entry.key] = entry
+    return list(entries.values())
+
+
+def _read(path: str, warn: Callable[[str], None]) -> list[Entry]:
+    """The valid entries of a journal. A crash can tear the last line, so that line needs no warning."""
+    lines = (read_if_present(path) or b"").removeprefix(codecs.BOM_UTF8).rstrip().split(b"\n")
+    entries: list[Entry] = []
+    invalid: list[int] = []
+    for number, line in enumerate(lines, 1):
+        valid, _ = valid_entries(parse_fields(line).items())
+        entries += valid
+        if not valid and line.strip() and number < len(lines):
+            invalid.append(number)
+
+    if invalid:
+        warn(f"{path} has invalid lines: skipping {len(invalid)}, starting with line {invalid[0]}")
+    return entries
+
+
+class Journal:
+    """The journal that takes a node's new entries. Only `append` and `switch` need the node's lock."""
+
+    def __init__(self, directory: str, lock: StateLock) -> None:
+        self._directory = directory
+        self._lock = lock
+        # No earlier run has used this number, so no journal that it has left can be mistaken for this one.
+        self.number = time.time_ns() // 1_000
+        # The bytes that were appended since the last switch.
+        self.growth = 0
+        # Why the journal lacks an entry that was stored since the last switch.
+        self.failure: OSError | None = None
+
+        self._descriptor = -1
+        # The open file, for other threads, which must not use the descriptor.
+        self._opened: os.stat_result | None = None
+        self._unsynced: set[int] = set()
+        self._is_directory_unsynced = False
+
+    @property
+    def path(self) -> str:
+        """The path of the current journal, which does not exist before its first entry."""
+        return _path(self._directory, self.number)
+
+    def append(self, entries: list[Entry]) -> None:
+        """Makes entries survive a crash of the process. A problem only sets `failure`."""
+        if not entries:
+            return
+
+        lines = "".join([f"\n{{{entry.text}}}" for entry in entries]).encode()
+        self.growth += len(lines)
+        try:
+            # After a failure, the open file may have been removed.
+            if self._descriptor < 0 or self.failure is not None:
+                self._open()
+            if os.write(self._descriptor, lines) < len(lines):
+                raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+        except OSError as why:
+            self.failure = why
+        self._unsynced.add(self.number)
+
+    def _open(self) -> None:
+        self.close()
+        if self._lock.is_lost():
+            raise DirectoryInUse
+        self._descriptor = os.open(self.path, _APPEND | os.O_CREAT, FILE_MODE)
+        self._opened = os.fstat(self._descriptor)
+        self._is_directory_unsynced = True
+
+    def close(self) -> None:
+        """Closes the file until the next `append`."""
+        descriptor, self._descriptor = self._descriptor, -1
+        self._opened = None
+        if descriptor >= 0:
+            # A network file system can report an earlier write's error here, but `sync` reports that too.
+            with contextlib.suppress(OSError):
+                os.close(descriptor)
+
+    def switch(self, *, may_reuse: bool) -> None:
+        """Chooses the journal that follows a snapshot which is being taken now.
+
+        Replaying lines from before the snapshot does no harm if none is missing. So with `may_reuse`, which keeps
+        repeated failures from filling the directory, a complete journal stays the current one.
+        """
+        self.close()
+        if not may_reuse or self.failure is not None:
+            while self._has_lines():
+                self.number += 1
+        self.growth = 0
+        self.failure = None
+
+    def _has_lines(self) -> bool:
+        try:
+            return os.lstat(self.path).st_size > 0
+        except OSError:
+            return False
+
+    def check(self) -> None:
+        """Sets `failure` if the open file has been removed or replaced."""
+        try:
+            if (opened := self._opened) is not None and not os.path.samestat(opened, os.lstat(self.path)):
+                raise OSError(errno.ESTALE, "the file was replaced")
+        except OSError as why:
+            self.failure = why
+
+    def sync_changes(self) -> None:
+        """Makes the appended entries survive a crash of the host. A problem only sets `failure`."""
+        for number in sorted(self._unsynced.copy()):
+            self._unsynced.discard(number)
+            with contextlib.suppress(OSError):
+                self.sync(number)
+
+    def sync(self, number: int) -> None:
+        """Syncs one journal, if it exists. Raises OSError."""
+        try:
+            # `switch` can close the descriptor for appending at any time.
+            descriptor = os.open(_path(self._directory, number), _APPEND)
+            try:
+                os.fsync(descriptor)
+            finally:
+                os.close(descriptor)
+        except FileNotFoundError:
+            return
+        except OSError as why:
+            self.failure = why
+            raise
+
+        if self._is_directory_unsynced:
+            self._is_directory_unsynced = False
+            sync_directory(self._directory)
+
+    def delete_all_but(self, kept: list[int]) -> None:
+        """Deletes the other journals, as far as that is possible."""
+        with contextlib.suppress(OSError):
+            if self._lock.is_lost():
+                return
+            for number in set(all_numbers(self._directory)).difference(kept):
+                with contextlib.suppress(OSError):
+                    os.unlink(_path(self._directory, number))
