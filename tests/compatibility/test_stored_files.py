@@ -1,5 +1,6 @@
 """What any release stored opens whole in the checkout. `data` has a file for each version of each format."""
 
+import itertools
 import json
 import os
 import shlex
@@ -18,6 +19,17 @@ from support.samples import write_broken_node
 DATA = Path(__file__).with_name("data")
 # The stored bundle, report and implementation files are about a node that fails this test case.
 CASE = "MGP1-JSN-004/datagrams"
+# The values of the stored directories that have journals. This one has a stale journal and two that count. They hold a
+# deletion, a registration over a saved value, a write with a smaller timestamp than its predecessor's, and a torn end.
+JOURNALED = {
+    "killed-during-a-snapshot": {
+        "kept": "größer",
+        "overwritten": 3,
+        "added/é": {"lines": "a\nb", "ports": [80, None]},
+        "redated": "corrected clock",
+        "created-again": True,
+    }
+}
 
 
 @pytest.fixture
@@ -47,20 +59,52 @@ def test_a_node_continues_from_a_stored_state(stored, reader, peers, tmp_path):
 
     node = peers.start(reader, CHECKOUT, "reader", settings)
     values = {key: entry["value"] for key, entry in state["entries"].items() if not entry.get("deleted")}
-    assert node.entries() == values
+    # An old lock file means a long downtime, after which an agent needs longer to become ready.
+    wait_until("the node serves reads", node.entries)
+    assert node.entries() == JOURNALED.get(stored.name, values)
     wait_until("the node finds the stored member", lambda: "member" in node.members())
 
 
-@pytest.mark.parametrize("language", LANGUAGES)
-def test_the_previous_release_continues_from_the_state_of_the_checkout(language, peers, tmp_path):
-    node = peers.start(language, CHECKOUT, "a", Settings(state_dir=tmp_path))
+def write_and_delete(node):
+    """Returns the values that remain."""
     node.set("kept", "größer")
     node.set("deleted", "1")
     node.delete("deleted")
-    node.leave()
+    return {"kept": "größer"}
+
+
+@pytest.mark.parametrize(("writer", "reader"), list(itertools.permutations(LANGUAGES, 2)))
+def test_a_node_continues_from_a_killed_node_of_another_language(writer, reader, peers, tmp_path):
+    node = peers.start(writer, CHECKOUT, "a", Settings(state_dir=tmp_path))
+    node.set("registered", "1")
+    node.register("registered", "2")
+    values = write_and_delete(node)
     node.close()
 
-    assert peers.start(language, PREVIOUS, "a", Settings(state_dir=tmp_path)).entries() == {"kept": "größer"}
+    assert peers.start(reader, CHECKOUT, "a", Settings(state_dir=tmp_path)).entries() == values
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_a_rollback_and_another_upgrade_lose_nothing(language, peers, tmp_path):
+    settings = Settings(state_dir=tmp_path)
+    node = peers.start(language, CHECKOUT, "a", settings)
+    values = write_and_delete(node)
+    node.leave()
+    node.close()
+    assert not any(journal.read_bytes() for journal in tmp_path.glob("journal.*"))
+
+    # A later run that is killed leaves such a journal, which the previous release neither reads nor deletes.
+    state = json.loads((tmp_path / "state.json").read_text())
+    stale = {"kept": state["entries"]["kept"] | {"value": "stale"}}
+    (tmp_path / f"journal.{state['journal']}").write_text("\n" + json.dumps(stale))
+
+    previous = peers.start(language, PREVIOUS, "a", settings)
+    assert previous.entries() == values
+    previous.set("kept", "rolled back")
+    previous.leave()
+    previous.close()
+
+    assert peers.start(language, CHECKOUT, "a", settings).entries() == {"kept": "rolled back"}
 
 
 @pytest.mark.parametrize("language", LANGUAGES)

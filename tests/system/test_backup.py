@@ -3,6 +3,7 @@
 import json
 import re
 import shutil
+import signal
 import subprocess
 
 from support import ROOT, get, require, wait_until
@@ -25,13 +26,16 @@ def test_a_backup_restores_a_running_cluster_a_lost_one_and_a_separate_one(site:
     def run(*arguments: str) -> None:
         subprocess.run([site.node, *arguments, f"--http={port}"], check=True)
 
+    def wait_for_snapshot(key: str) -> None:
+        wait_until("the state is saved", lambda: f'"{key}"' in (site.directory / "state/state.json").read_text())
+
     start("state")
     run("set", "registered", "1", "--register")
     run("set", "deleted", "1")
     run("delete", "deleted")
     for key, value in ENTRIES.items():
         run("set", key, json.dumps(value))
-    wait_until("the state is saved", lambda: '"object"' in (site.directory / "state/state.json").read_text())
+    wait_for_snapshot("object")
     subprocess.run(["sh", "-ec", back_up], cwd=site.directory, check=True)
 
     run("delete", "registered")
@@ -40,10 +44,13 @@ def test_a_backup_restores_a_running_cluster_a_lost_one_and_a_separate_one(site:
     subprocess.run(["sh", "-ec", roll_back], cwd=site.directory, check=True)
     assert json.loads(get(site.url(0, "/keys"))) == ENTRIES
 
-    site.stop("agent")
-    (site.directory / "restored").mkdir()
-    shutil.copy(site.directory / "backup.json", site.directory / "restored/state.json")
-    start("restored")
+    # The journal of a killed node follows a later snapshot, so it must not be applied to the backup.
+    run("set", "later", "1")
+    wait_for_snapshot("later")
+    run("delete", "object")
+    site.stop("agent", signal.SIGKILL)
+    shutil.copy(site.directory / "backup.json", site.directory / "state/state.json")
+    start("state")
     assert json.loads(get(site.url(0, "/keys"))) == ENTRIES
 
     site.stop("agent")
