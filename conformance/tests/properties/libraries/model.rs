@@ -119,13 +119,6 @@ impl Model {
         self.queued.retain(|write| write.writer != node);
     }
 
-    /// After a crash, the state directory may lack any write.
-    pub fn lose_store(&mut self, node: Language) {
-        for write in &mut self.writes {
-            write.holders.remove(&node);
-        }
-    }
-
     /// All nodes are ready, and show the same entries for the keys in `shown`. Showing nothing
     /// proves less, because a node may lack the key's tombstone.
     pub fn settle(&mut self, step: usize, nodes: &[Language], shown: &[String]) {

@@ -7,7 +7,7 @@ use conformance_runner::oracle::json_equal;
 use serde_json::{Map, Value, json};
 
 use super::application::{Applications, Call, Language, Outcome};
-use super::cluster::Cluster;
+use super::cluster::{Cluster, GOSSIP_INTERVAL_MS};
 use super::failure::{Failure, Rule};
 use super::model::{Content, Model, Visibility, Write};
 use super::pace::Pace;
@@ -68,7 +68,7 @@ enum Phase {
     /// Like `Joining`, but watchers may still show members and registrations of the previous run.
     Rejoining,
     Ready,
-    Ended(Ending),
+    Ended,
 }
 
 /// One node's part in a race: the writes of each of its threads.
@@ -111,6 +111,7 @@ impl Player<'_> {
                 self.end(node, ending, Visibility::Leased)?;
                 self.pace.eventually(|| self.check_running_nodes())?;
             }
+            Step::FlushAndKill(node) => self.flush_and_kill(node)?,
         }
         self.advance(1);
         Ok(())
@@ -130,12 +131,16 @@ impl Player<'_> {
 
     fn write(&mut self, node: Language, key: String, content: Content) -> Result<(), Failure> {
         let write = self.describe(node, key, content);
-        let before = self.values(node, &write.key)?;
+        // A read that misses would wait for the load, and no write would ever come before that.
+        let needs_before = write.content == Content::Deletion || !self.is_running(node);
+        let before = if needs_before { self.values(node, &write.key)? } else { Map::new() };
         let outcome = self.applications.call(node, &call_for(&write))?;
-        let after = self.values(node, &write.key)?;
 
         let is_accepted = self.is_accepted(&write, &outcome)?;
-        self.check_effect(&write, is_accepted, before, &after)?;
+        if is_accepted || needs_before {
+            let after = self.values(node, &write.key)?;
+            self.check_effect(&write, is_accepted, before, &after)?;
+        }
         if is_accepted {
             self.record(write);
         }
@@ -278,7 +283,7 @@ impl Player<'_> {
             self.record(write);
         }
         if let Some(node) = stopping {
-            self.note_end(node, Ending::Stop, Visibility::Uncertain);
+            self.note_end(node, Visibility::Uncertain);
         }
         Ok(())
     }
@@ -341,9 +346,6 @@ impl Player<'_> {
         if self.is_running(node) {
             return Ok(());
         }
-        if node == Language::Rust && self.phases[&node] == Phase::Ended(Ending::Kill) {
-            self.model.lose_store(node);
-        }
 
         self.cluster.start(node)?;
         let is_first = self.phases[&node] == Phase::New;
@@ -356,9 +358,6 @@ impl Player<'_> {
     fn replace(&mut self, node: Language) -> Result<(), Failure> {
         if self.is_running(node) {
             return Ok(());
-        }
-        if self.phases[&node] == Phase::Ended(Ending::Kill) {
-            self.model.lose_store(node);
         }
         self.model.lose_queue(node);
 
@@ -377,7 +376,7 @@ impl Player<'_> {
         };
         let was_rejoining = self.phases[&node] == Phase::Rejoining;
         self.applications.ask::<()>(node, &call)?;
-        self.note_end(node, ending, leased);
+        self.note_end(node, leased);
 
         self.pace.eventually(|| match self.read(node)? {
             Some(reading) if was_rejoining => reading.check_rejoining_watchers(node),
@@ -386,9 +385,32 @@ impl Player<'_> {
         })
     }
 
-    fn note_end(&mut self, node: Language, ending: Ending, leased: Visibility) {
+    /// The model counts on the writer for its writes, so the peers must now have all of them.
+    fn flush_and_kill(&mut self, node: Language) -> Result<(), Failure> {
+        // A peer that is still loading may need this node to become ready.
+        if self.phases.values().any(|phase| *phase != Phase::Ready) {
+            self.settle()?;
+        }
+
+        // The first flush meets the program's faults, and the others a lossy network.
+        let flush = Call::Flush { timeout_ms: self.pace.scale(GOSSIP_INTERVAL_MS) };
+        self.pace.eventually(|| {
+            let is_flushed: bool = self.applications.ask(node, &flush)?;
+            if !is_flushed {
+                self.cluster.heal();
+                self.cluster.disturb();
+            }
+            Rule::Flushes.require(is_flushed, || format!("{node:?}'s flush keeps failing"))
+        })?;
+
+        self.end(node, Ending::Kill, Visibility::Uncertain)?;
+        self.cluster.heal();
+        self.pace.eventually(|| self.check_running_nodes()).map(drop)
+    }
+
+    fn note_end(&mut self, node: Language, leased: Visibility) {
         let is_long = self.program.nodes[&node].lease == Lease::Long;
-        self.phases.insert(node, Phase::Ended(ending));
+        self.phases.insert(node, Phase::Ended);
         self.model.end(node, if is_long { leased } else { Visibility::Gone });
     }
 

@@ -82,6 +82,8 @@ pub enum Step {
     Settle,
     /// Settles, ends a node, and checks every rule on its peers.
     Depart(Language, Ending),
+    /// Kills a node as soon as a flush has succeeded, and checks every rule on its peers.
+    FlushAndKill(Language),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -190,7 +192,8 @@ struct Steps {
 
 impl Steps {
     fn sequences(&self) -> impl Strategy<Value = Vec<Step>> + use<> {
-        let part = prop_oneof![vec(self.any_step(), 1..16), self.outage()];
+        let steps = vec(self.any_step(), 1..16);
+        let part = prop_oneof![2 => steps, 2 => self.outage(), 1 => self.flushed_writes()];
         vec(part, 2..5).prop_map(|parts| parts.concat())
     }
 
@@ -219,6 +222,18 @@ impl Steps {
             3 => target().prop_map(|(node, key)| Step::Delete(node, key)),
             2 => target().prop_map(|(node, key)| Step::Watch(node, key)),
         ]
+    }
+
+    /// A node writes while no peer can hear it, and is killed after a flush.
+    fn flushed_writes(&self) -> impl Strategy<Value = Vec<Step>> + use<> {
+        let all = self.clone();
+        select(self.nodes.clone()).prop_flat_map(move |node| {
+            let writer = Steps { nodes: vec![node], ..all.clone() };
+            vec(writer.call(), 1..7).prop_map(move |calls| {
+                [vec![Step::Settle, Step::Isolate(node)], calls, vec![Step::FlushAndKill(node)]]
+                    .concat()
+            })
+        })
     }
 
     /// A node that knows some keys goes down, is still called, and starts again. Single steps

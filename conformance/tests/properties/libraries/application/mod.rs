@@ -50,6 +50,10 @@ pub enum Call {
         timeout_ms: u64,
     },
     Kill,
+    /// Returns whether peers have confirmed the node's writes.
+    Flush {
+        timeout_ms: u64,
+    },
     /// Only for Java.
     AddNode {
         id: String,

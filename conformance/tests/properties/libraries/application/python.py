@@ -19,6 +19,7 @@ from mumbai_gossip import (
     EntryChanged,
     EntryStatus,
     EntryUpdate,
+    FlushError,
     MemberChanged,
     NodeStopped,
     Parameters,
@@ -111,6 +112,13 @@ class Application(logging.Handler):
             if loss.has_save_failed:
                 raise
 
+    def flush(self, timeout_ms: int) -> bool:
+        try:
+            self.node.flush(timeout_ms / 1000)
+        except FlushError:
+            return False
+        return True
+
     def kill(self) -> None:
         self.node.kill()
 
@@ -135,7 +143,7 @@ class Application(logging.Handler):
         return True
 
     def get(self, key: str) -> Json | None:
-        found = self.node.entries(key).get(key)
+        found = self.event_loop.run_until_complete(self.entries_at_once(key)).get(key)
         return None if found is None else entry(found)
 
     def convert(self, key: str, written: Json | None) -> Json:
@@ -161,9 +169,13 @@ class Application(logging.Handler):
     def follow_keys(self, prefix: str) -> None:
         changes = self.node.watch_keys(prefix)
         updates = self.node.watch_entries(prefix)
-        first = values(self.node.entries(prefix))
+        first = values(self.event_loop.run_until_complete(self.entries_at_once(prefix)))
         self.key_watchers.append(self.follow(changes, watcher("watch_keys", prefix, first)))
         self.key_watchers.append(self.follow(updates, watcher("watch_entries", prefix, first, has_before=False)))
+
+    async def entries_at_once(self, prefix: str) -> dict[str, EntryStatus]:
+        """On an event loop, a read does not wait for the load, which may need a peer that starts later."""
+        return self.node.entries(prefix)
 
     def follow(self, subscription: Subscription[Any], view: Json) -> Json:
         subscription.call(lambda event: record(view, event))

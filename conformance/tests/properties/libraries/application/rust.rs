@@ -11,6 +11,7 @@ use mumbai_gossip::wire::{self, CanonicalJson, Reason};
 use mumbai_gossip::{Config, Node, NodeError, StartError, State, Subscription};
 use serde_json::{Map, Value, json};
 use tokio::runtime::{Builder, Runtime};
+use tokio::task::JoinSet;
 
 use super::{Call, Outcome, Settings};
 use crate::libraries::native::AsRust;
@@ -30,7 +31,9 @@ pub struct Application {
 
 /// One run of the node. A `Node` cannot start again, so each start creates a new one.
 struct Run {
-    node: Node,
+    node: Arc<Node>,
+    /// The tasks that feed the key watchers.
+    tasks: JoinSet<()>,
     lease: Duration,
     key_watchers: Vec<Watcher>,
     member_watcher: Watcher,
@@ -51,14 +54,13 @@ impl Application {
             Call::Start => return self.start(),
             Call::Kill => {
                 if let Some(run) = self.run.take() {
-                    self.runtime.block_on(run.node.kill());
+                    self.runtime.block_on(run.kill());
                 }
             }
             Call::Watch { prefix } => {
                 self.prefixes.push(prefix.clone());
                 if let Some(run) = &mut self.run {
-                    // A stopped node has nothing to watch, and the next start subscribes again.
-                    run.key_watchers.extend(self.runtime.block_on(watch_keys(&run.node, prefix)));
+                    self.runtime.block_on(async { run.watch_keys(prefix) });
                 }
             }
             Call::Race { threads } => return Outcome::Returned(json!(self.race(threads))),
@@ -140,12 +142,33 @@ async fn start_node(settings: &Settings) -> Result<Node, StartError> {
 impl Run {
     /// Subscribes to the members and to each prefix of a node that has just started.
     async fn follow(node: Node, lease: Duration, prefixes: &[String]) -> Result<Self, NodeError> {
-        let mut key_watchers = Vec::new();
-        for prefix in prefixes {
-            key_watchers.push(watch_keys(&node, prefix).await?);
-        }
         let member_watcher = watch_members(&node).await?;
-        Ok(Self { node, lease, key_watchers, member_watcher })
+        let (node, tasks, key_watchers) = (Arc::new(node), JoinSet::new(), Vec::new());
+        let mut run = Self { node, tasks, lease, key_watchers, member_watcher };
+        for prefix in prefixes {
+            run.watch_keys(prefix);
+        }
+        Ok(run)
+    }
+
+    /// Reads in the background, because the read waits for a peer that may start later.
+    fn watch_keys(&mut self, prefix: &str) {
+        let changes = self.node.watch_keys(prefix);
+        let view = watcher(View::getter("watch_keys", prefix, Map::new()));
+        self.key_watchers.push(Arc::clone(&view));
+
+        let (node, prefix) = (Arc::clone(&self.node), prefix.to_owned());
+        self.tasks.spawn(async move {
+            // A stopped node has nothing to watch, and the next start subscribes again.
+            let Ok(first) = node.entries(&prefix).await else { return };
+            view.lock().unwrap().values = View::getter("", "", first).values;
+            record(view, changes, |event| change(event.key, event.before, event.after)).await;
+        });
+    }
+
+    async fn kill(mut self) {
+        self.tasks.shutdown().await;
+        Arc::into_inner(self.node).expect("only the tasks share the node").kill().await;
     }
 
     async fn call(&self, call: &Call) -> Result<Value, NodeError> {
@@ -153,6 +176,9 @@ impl Run {
         match call.clone() {
             Call::Stop { timeout_ms } => {
                 let _is_confirmed = node.stop_confirmed(Duration::from_millis(timeout_ms)).await;
+            }
+            Call::Flush { timeout_ms } => {
+                return Ok(json!(node.flush(Duration::from_millis(timeout_ms)).await.is_ok()));
             }
             Call::Set { key, value } => node.try_set(key, value).await?,
             Call::Register { key, value } if self.lease.is_zero() => {
@@ -219,37 +245,26 @@ impl Run {
     }
 }
 
-async fn watch_keys(node: &Node, prefix: &str) -> Result<Watcher, NodeError> {
-    let changes = node.watch_keys(prefix);
-    let first = View::getter("watch_keys", prefix, node.entries(prefix).await?);
-    Ok(record(first, changes, |event| change(event.key, event.before, event.after)))
-}
-
 async fn watch_members(node: &Node) -> Result<Watcher, NodeError> {
     let changes = node.watch_members();
     let members =
         node.members().await?.into_values().map(|member| (member.id, state(member.state)));
-    let first = View::getter("watch_members", "", BTreeMap::from_iter(members));
-    Ok(record(first, changes, |event| {
+    let view = watcher(View::getter("watch_members", "", BTreeMap::from_iter(members)));
+    tokio::spawn(record(Arc::clone(&view), changes, |event| {
         change(event.id, event.before.map(state), event.after.map(state))
-    }))
+    }));
+    Ok(view)
 }
 
-/// Adds a subscription's changes to a view, in the background.
-fn record<T: Send + 'static>(
-    first: View,
-    mut changes: Subscription<T>,
-    convert: fn(T) -> Change,
-) -> Watcher {
-    let view = Arc::new(Mutex::new(View { changes: Some(Vec::new()), ..first }));
+fn watcher(first: View) -> Watcher {
+    Arc::new(Mutex::new(View { changes: Some(Vec::new()), ..first }))
+}
 
-    let recorded = Arc::clone(&view);
-    tokio::spawn(async move {
-        while let Some(Ok(change)) = changes.next().await {
-            recorded.lock().unwrap().changes.get_or_insert_default().push(convert(change));
-        }
-    });
-    view
+/// Adds a subscription's changes to a view, until the subscription ends.
+async fn record<T>(view: Watcher, mut changes: Subscription<T>, convert: fn(T) -> Change) {
+    while let Some(Ok(change)) = changes.next().await {
+        view.lock().unwrap().changes.get_or_insert_default().push(convert(change));
+    }
 }
 
 fn change(key: String, before: Option<Value>, after: Option<Value>) -> Change {
