@@ -125,12 +125,16 @@ class Restarts(unittest.TestCase):
             with mock.patch.object(Machine, "expect_missed_deletions") as expect, node:
                 return expect.called
 
-        self.assertFalse(expects(first := self.node("a")))
+        first = self.node("a")
+        first.set_local_data("k", 1)
+        self.assertFalse(expects(first))
         self.assertFalse(expects(self.node("a")))
         two_days_ago = time.time() - 49 * 3600
         os.utime(self.folder / "a" / "lock", (two_days_ago, two_days_ago))
         self.assertTrue(expects(self.node("a", ((first.host, first.port),))))
-        self.assertTrue(expects(self.node("a")))
+        with self.assertLogs("mumbai_gossip", "WARNING") as logs:
+            self.assertTrue(expects(self.node("a")))
+        self.assertIn("this node was down for 49 hours", logs.output[0])
         self.assertFalse(expects(self.node("a")))
 
         in_memory = ProductionGossipProtocol("b", "127.0.0.1", 0)

@@ -60,6 +60,7 @@ def test_a_state_gets_the_warnings_of_run_and_stays_unchanged(tmp_path: Path) ->
 
     log = run("validate", "--id=a", f"--state-dir={tmp_path}").stderr
     assert "has invalid entries" in log
+    assert "this node was down for" in log
     assert "journal.7 has invalid lines" in log
 
     assert sorted(os.listdir(tmp_path)) == ["journal.7", "lock", "state.json"]

@@ -180,12 +180,15 @@ class Startup:
         return False
 
     def _previous_run(self, state_file: StateFile | None, has_other_seed: Callable[[], bool]) -> Snapshot | None:
-        if self._runtime is None:
-            return state_file.read(has_other_seed) if state_file else None
+        if self._runtime is not None:
+            if state_file is not None and self._runtime.state_file is not None:
+                state_file.continue_from(self._runtime.state_file)
+            return self._runtime.machine.snapshot()
 
-        if state_file is not None and self._runtime.state_file is not None:
-            state_file.continue_from(self._runtime.state_file)
-        return self._runtime.machine.snapshot()
+        snapshot = state_file.read(has_other_seed) if state_file else None
+        if state_file and snapshot:
+            state_file.check_age(snapshot, self._tuning.parameters().tombstone_retention)
+        return snapshot
 
     def _downtime(self, state_file: StateFile | None) -> float:
         """Returns the seconds since the previous run."""

@@ -56,8 +56,9 @@ class StandaloneNode(ProductionGossipProtocol):
             config = self._config(self.port or 1, self._open_key_file(key_path, event_log), event_log)
             earlier = None
             if state_path is not None:
+                retention = self.parameters.tombstone_retention
                 has_other_seed = functools.partial(self._has_other_seed, config.address, self.port)
-                earlier = inspect(state_path, config.cluster, has_other_seed, event_log.warn)
+                earlier = inspect(state_path, config.cluster, retention, has_other_seed, event_log.warn)
 
             machine = Machine(config, read_clocks(), random.SystemRandom(), earlier)
             self._apply_queued_writes(machine)

@@ -53,6 +53,14 @@ def _check_recovery(path: str, cause: str, has_other_seed: Callable[[], bool]) -
         )
 
 
+def _check_age(away: float, snapshot: Snapshot, retention: int, warn: Callable[[str], None]) -> None:
+    if 1000 * away > retention and not all(entry.deleted for entry in snapshot.entries):
+        warn(
+            f"this node was down for {away / 3600:.0f} hours, so it waits for any peers to send the deletions "
+            "that it has missed; if no peer remembers a deletion, delete that key again"
+        )
+
+
 def _with_journals(
     snapshot: Snapshot | None, directory: str, numbers: list[int], warn: Callable[[str], None]
 ) -> Snapshot | None:
@@ -89,7 +97,7 @@ def _is_writable(directory: str) -> bool:
 
 
 def inspect(
-    directory: str, cluster: str, has_other_seed: Callable[[], bool], warn: Callable[[str], None]
+    directory: str, cluster: str, retention: int, has_other_seed: Callable[[], bool], warn: Callable[[str], None]
 ) -> Snapshot | None:
     """The state with which a node would start. Neither changes nor locks the directory."""
     _warn_if_unexpanded(directory, warn)
@@ -117,7 +125,9 @@ def inspect(
         if data and not is_writable:
             raise OSError(unwritable)
         warn(f"{path} {damage}")
-    return _with_journals(snapshot, directory, numbers, warn)
+    if (snapshot := _with_journals(snapshot, directory, numbers, warn)) is not None:
+        _check_age(StateLock(directory).downtime(), snapshot, retention, warn)
+    return snapshot
 
 
 class StateFile:
@@ -246,6 +256,10 @@ class StateFile:
         copy = _free_name_for_copy(self._path)
         self._write_copy(copy, data)
         self._warn(f"{self._path} {skipped}; saved a copy of the file as {copy}")
+
+    def check_age(self, snapshot: Snapshot, retention: int) -> None:
+        """Warns if the node was down for longer than `retention`, in milliseconds, and may have deleted keys."""
+        _check_age(self.downtime, snapshot, retention, self._warn)
 
     def record_readiness(self, *, is_last: bool) -> None:
         """Ends the `downtime` that the next run will see. Until a node is ready, it may still miss deletions."""
