@@ -130,9 +130,9 @@
 //!    step takes a few round trips in a small cluster and longer in a large one. The limit is 30
 //!    gossip intervals, plus ten sync intervals while a sync is bringing entries.
 //!
-//! Reads [wait](Node#reads-while-the-node-loads) for both steps, but only for a limited time. A node
-//! without seeds or saved members is ready at once, because it starts a new cluster. Give other
-//! nodes two seeds, because a seed that has just restarted may have neither entries nor members yet.
+//! Reads [wait](Node#reads-while-the-node-loads) for both steps, but only for a limited time. A
+//! node without seeds or saved members is ready at once, because it starts a new cluster. Give
+//! other nodes two seeds, because a seed that has just restarted may have no entries or members.
 //!
 //! # Specification
 //!

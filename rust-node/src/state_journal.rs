@@ -191,8 +191,8 @@ pub(crate) struct Chain {
 }
 
 impl Chain {
-    /// The chain of a directory whose snapshot names no journal. It starts from the time, so that no
-    /// backup of an earlier snapshot names the same journal.
+    /// The chain of a directory whose snapshot names no journal. It starts from the time, so that
+    /// no backup of an earlier snapshot names the same journal.
     pub(crate) fn empty() -> Self {
         let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Self { numbers: Vec::new(), next: u64::try_from(time.as_micros()).unwrap_or(0).max(1) }

@@ -9,7 +9,7 @@ use super::json::json;
 use super::shared::Shared;
 use mumbai_gossip::protocol::Machine;
 
-/// The value of `Prefer` that asks for a confirmation, and of `Preference-Applied` that reports one.
+/// The value of `Prefer` that asks for a confirmation. `Preference-Applied` reports one with it.
 pub(crate) const CONFIRMATION: &str = "confirmation";
 pub(crate) const PREFER: &str = "prefer";
 pub(crate) const PREFERENCE_APPLIED: &str = "preference-applied";
@@ -40,8 +40,8 @@ impl Wait {
     }
 }
 
-/// The response to a write of `key` that the node has stored. It is never an error, even if the node
-/// stops meanwhile, because a client would take that to mean that nothing was written.
+/// The response to a write of `key` that the node has stored. It is never an error, even if the
+/// node stops meanwhile, because a client would take that to mean that nothing was written.
 pub(super) async fn respond(shared: &Shared, key: String, wait: Wait) -> Response {
     let stored = || StatusCode::NO_CONTENT.into_response();
     let unconfirmed = || (StatusCode::ACCEPTED, json(&"stored, unconfirmed")).into_response();

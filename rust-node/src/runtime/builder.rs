@@ -133,8 +133,8 @@ impl NodeBuilder {
 
     /// Saves the node's entries and its members' addresses in `directory`, and restores them after
     /// a restart. Each node needs its own directory. A write is in a journal before it returns, and
-    /// on the disk within a second. Registrations are not saved. A relative path is resolved now, so
-    /// a later change of the working directory has no effect.
+    /// on the disk within a second. Registrations are not saved. A relative path is resolved now,
+    /// so a later change of the working directory has no effect.
     ///
     /// Only the node's user can read the files. If the saved state is damaged, the node starts only
     /// if it has a seed node other than itself, and is then not ready until it has synced with a peer.
