@@ -15,6 +15,7 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.stream.IntStream;
 import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.runtime.StateFile;
@@ -113,16 +114,18 @@ public class SavedStateTest {
 
     @Test
     void aNodeThatWasDownForLongIsReadyOnlyWithoutTheKeysThatWereDeleted() throws Exception {
+        // More than the first exchange can delete.
+        List<String> keys = IntStream.range(0, 500).mapToObj(i -> "k" + i).toList();
         MumbaiGossipProtocol before = node(0, saving());
-        before.setLocalData("deleted", 1);
+        keys.forEach(key -> before.setLocalData(key, 1));
         before.start();
         before.stop();
 
         MumbaiGossipProtocol peer = node(0, GossipConfig.builder().set(Parameter.TOMBSTONE_RETENTION, RETENTION));
         peer.start();
-        peer.setLocalData("deleted", 2);
-        peer.deleteLocalData("deleted");
-        // The peer archives the tombstone at its next tick after the retention.
+        keys.forEach(key -> peer.setLocalData(key, 2));
+        keys.forEach(peer::deleteLocalData);
+        // The peer archives the tombstones at its next tick after the retention.
         Thread.sleep(RETENTION.multipliedBy(3));
 
         MumbaiGossipProtocol node = node(
@@ -131,7 +134,7 @@ public class SavedStateTest {
                         .seed("127.0.0.1", peer.getLocalAddress().getPort()));
         node.start();
         assertTrue(node.awaitLoaded(PATIENCE));
-        assertNull(node.getClusterData("deleted"));
+        assertEquals(0, node.statistics().entries());
     }
 
     @Test
