@@ -115,7 +115,7 @@ public class SavedStateTest {
     @Test
     void aNodeThatWasDownForLongIsReadyOnlyWithoutTheKeysThatWereDeleted() throws Exception {
         // More than the first exchange can delete.
-        List<String> keys = IntStream.range(0, 500).mapToObj(i -> "k" + i).toList();
+        List<String> keys = IntStream.range(0, 3_000).mapToObj(i -> "k" + i).toList();
         MumbaiGossipProtocol before = node(0, saving());
         keys.forEach(key -> before.setLocalData(key, 1));
         before.start();
