@@ -1,4 +1,4 @@
-"""Measures the times in docs/service-failures.md.
+"""Measures the times in docs/service-reference.md.
 
     PYTHONPATH=tests target/venv/bin/python tests/system/measure_failures.py
 

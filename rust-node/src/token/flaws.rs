@@ -1,4 +1,4 @@
-//! The rules for a single token, which docs/http-reference.md summarizes. No message repeats the
+//! The rules for a single token, which docs/http.md summarizes. No message repeats the
 //! token.
 
 /// Shortest token, in characters.

@@ -1,4 +1,12 @@
 //! Values in each language's own types, and the JSON that `docs/values.md` says readers get.
+//!
+//! Below 10^21, JSON prints a double as an integer, with the fewest significant digits that
+//! identify the double. A library accepts an integer if those are the integer's own digits, so it
+//! accepts 1152921504606847000, but refuses 2^60, which is 1152921504606846976. From 10^21 on, JSON
+//! prints an exponent, and a library accepts an integer only if a double holds it exactly.
+//!
+//! Every library refuses half a surrogate pair, and a map with both `7` and `"7"` as keys. Null as
+//! a map key is `"null"` in Python, and is refused elsewhere.
 
 use std::collections::BTreeSet;
 use std::mem::discriminant;
