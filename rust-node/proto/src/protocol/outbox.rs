@@ -4,6 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use core::net::SocketAddr;
 
+use super::broadcast::min_size;
 use super::time::{Millis, Wall};
 use super::{Config, Transmit};
 use crate::prelude::*;
@@ -233,8 +234,23 @@ fn shrink(data: &mut Data, TooLarge { bytes, limit }: TooLarge) -> bool {
     }
 
     let Some(entries) = entries else { return false };
-    entries.truncate(fewer(entries.len()));
+    entries.truncate(fitting(entries, bytes - limit, bytes));
     true
+}
+
+/// Estimates how many of the first entries fit into a message of `bytes` that has `excess` too
+/// many. It rather keeps one too many, because another attempt costs less than another datagram.
+fn fitting(entries: &[Arc<Entry>], excess: usize, bytes: usize) -> usize {
+    let text: usize = entries.iter().map(|entry| min_size(entry)).sum();
+    // If the message is compressed, each byte of it stands for several bytes of text.
+    let mut text_to_drop = excess * text.max(bytes) / bytes;
+
+    let mut count = entries.len();
+    while count > 0 && text_to_drop > 0 {
+        count -= 1;
+        text_to_drop = text_to_drop.saturating_sub(min_size(&entries[count]));
+    }
+    count
 }
 
 #[cfg(test)]
