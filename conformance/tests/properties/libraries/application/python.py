@@ -35,18 +35,25 @@ type Json = dict[str, Any]
 HOST = "127.0.0.1"
 
 
-class Application(logging.Handler):
-    """Makes the calls, and collects the errors that the library logs."""
+class ErrorLog(logging.Handler):
+    """Collects the errors that the library logs."""
 
-    def __init__(self) -> None:
+    def __init__(self, errors: list[str]) -> None:
         super().__init__()
-        self.errors: list[str] = []
-        self.subscriptions: list[Subscription[Any]] = []
-        self.event_loop = asyncio.new_event_loop()
+        self.errors = errors
 
     def emit(self, record: logging.LogRecord) -> None:
         if record.exc_info or record.levelno >= logging.ERROR:
             self.errors.append(ascii(self.format(record)))
+
+
+class Application:
+    """Makes the calls."""
+
+    def __init__(self) -> None:
+        self.errors: list[str] = []
+        self.subscriptions: list[Subscription[Any]] = []
+        self.event_loop = asyncio.new_event_loop()
 
     def outcome(self, call: Json) -> object:
         """Calls the method that `op` names, and returns the JSON of an `Outcome` in mod.rs."""
@@ -313,7 +320,7 @@ def build(native: Json) -> object:
 def main() -> None:
     application = Application()
 
-    logging.getLogger().addHandler(application)
+    logging.getLogger().addHandler(ErrorLog(application.errors))
     threading.excepthook = lambda failure: application.errors.append(ascii(failure))
 
     for line in sys.stdin:
