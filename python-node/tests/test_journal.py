@@ -157,7 +157,7 @@ def test_a_stop_fails_if_neither_a_damaged_state_nor_its_journal_can_take_a_writ
 
 
 def test_lines_are_replayed_in_order_and_only_a_torn_end_is_silent(directory, caplog):
-    first = "\ufeff" + line("k", "fast clock", 9) + line("torn", 1)[:-5] + line("next", 1)
+    first = "\ufeff" + line("k", "fast clock", 9) + line("torn", 1)[:-5] + line("next", 1) + "\0\0"
     second = line("k", "corrected clock", 6) + line("torn", 1)[:-5] + "\r\n"
     store(directory, {6: line("before", 1), 7: first, 8: second, 10: line("after a gap", 1)}, journal=7)
 

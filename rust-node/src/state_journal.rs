@@ -251,7 +251,9 @@ fn read_lines(path: &Path) -> Result<Vec<Entry>, StateError> {
 }
 
 fn read_line(line: &[u8]) -> Option<Entry> {
-    let [key, item] = parts(str::from_utf8(line).ok()?, '{')?[..] else { return None };
+    // A crash of the host can leave zero bytes after a complete line.
+    let line = str::from_utf8(line).ok()?.trim_end_matches('\0');
+    let [key, item] = parts(line, '{')?[..] else { return None };
     Entry::read_text(key, item).ok()
 }
 

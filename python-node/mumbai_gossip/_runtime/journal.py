@@ -64,7 +64,8 @@ def _read(path: str, warn: Callable[[str], None]) -> list[Entry]:
     entries: list[Entry] = []
     invalid: list[int] = []
     for number, line in enumerate(lines, 1):
-        valid, _ = valid_entries(parse_fields(line).items())
+        # A crash of the host can leave zero bytes after a complete line.
+        valid, _ = valid_entries(parse_fields(line.rstrip(b"\0")).items())
         entries += valid
         if not valid and line.strip() and number < len(lines):
             invalid.append(number)

@@ -71,7 +71,7 @@ async fn only_the_journals_that_follow_the_snapshot_are_replayed_in_order() {
         let rest = r#""members":[],"updated":5,"version":1"#;
         write("state.json", format!(r#"{{"cluster":"","entries":{{}},{field}{rest}}}"#));
         write("journal.8", line("earlier", 1, 1));
-        write("journal.9", line("a", 7, 1) + &line("torn", 1, 1)[..20] + &line("b", 1, 2));
+        write("journal.9", line("a", 7, 1) + &line("torn", 1, 1)[..20] + &line("b", 1, 2) + "\0");
         write("journal.10", line("a", 6, 3) + &line("torn", 1, 1)[..20]);
         write("journal.12", line("after the gap", 1, 1));
 
