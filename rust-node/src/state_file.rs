@@ -184,12 +184,10 @@ impl StateFile {
             locked => locked,
         };
         locked.map_err(|error| StateError::of_lock(directory, error))?;
-
-        file.touch();
         Ok(file)
     }
 
-    /// Records that the node is still running.
+    /// Records that the node is ready. Until then it may miss deletions, so its downtime lasts.
     pub(crate) fn touch(&self) {
         self.lock.touch();
     }

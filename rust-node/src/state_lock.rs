@@ -1,7 +1,7 @@
 //! The file `lock`, which keeps other nodes out of a state directory.
 //!
-//! Its modification time shows when a node last ran, because `state.json` is written only when the
-//! state changes. The operating system releases the lock when the process exits.
+//! Its modification time shows when a node was last ready, because `state.json` is written only
+//! when the state changes. The operating system releases the lock when the process exits.
 
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io;

@@ -101,7 +101,8 @@ impl Saver {
             }
 
             self.journal.check_file();
-            if touches.begin() {
+            let is_ready = worker.call(|machine, _| machine.is_synchronized()) == Some(true);
+            if is_ready && touches.begin() {
                 self.file.touch();
             }
 
@@ -140,7 +141,10 @@ impl Saver {
 
     /// Saves even an unchanged state, because the file may have been removed since the last check.
     fn save_last(&mut self, save: Save) -> Result<(), StateError> {
-        self.file.touch();
+        if save.is_synchronized {
+            self.file.touch();
+        }
+
         let result = if self.awaits_sync && !save.is_synchronized {
             save.sequel.failure.map_or(Ok(()), Err)
         } else {

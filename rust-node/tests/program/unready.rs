@@ -79,4 +79,7 @@ fn after_a_long_absence_an_agent_serves_no_key_while_a_peer_may_send_its_deletio
         let response = agent.get(path);
         assert!(response.contains(" 503 "), "{response}");
     }
+
+    let absence = lock.metadata().unwrap().modified().unwrap().elapsed().unwrap();
+    assert!(absence >= Duration::from_hours(49), "a restart now would skip the wait");
 }
