@@ -24,6 +24,7 @@ pub(crate) struct Save {
     sequel: Sequel,
     revision: u64,
     is_synchronized: bool,
+    is_loaded: bool,
 }
 
 impl Save {
@@ -33,6 +34,7 @@ impl Save {
             sequel: journal.switch(),
             revision: machine.revision(),
             is_synchronized: machine.is_synchronized(),
+            is_loaded: machine.is_loaded(),
         }
     }
 }
@@ -101,8 +103,8 @@ impl Saver {
             }
 
             self.journal.check_file();
-            let is_ready = worker.call(|machine, _| machine.is_synchronized()) == Some(true);
-            if is_ready && touches.begin() {
+            let is_loaded = worker.call(|machine, _| machine.is_loaded()) == Some(true);
+            if is_loaded && touches.begin() {
                 self.file.touch();
             }
 
@@ -141,7 +143,7 @@ impl Saver {
 
     /// Saves even an unchanged state, because the file may have been removed since the last check.
     fn save_last(&mut self, save: Save) -> Result<(), StateError> {
-        if save.is_synchronized {
+        if save.is_loaded {
             self.file.touch();
         }
 

@@ -74,12 +74,14 @@ fn after_a_long_absence_an_agent_serves_no_key_while_a_peer_may_send_its_deletio
         "--reconnect-interval-ms=600000",
         "--sync-interval-ms=600000",
     ]);
-    let _node = agent.start(&["--state-dir", state.path().to_str().unwrap()]);
+    let mut node = agent.start(&["--state-dir", state.path().to_str().unwrap()]);
     for path in ["/keys/api/1", "/keys", "/ready"] {
         let response = agent.get(path);
         assert!(response.contains(" 503 "), "{response}");
     }
 
+    node.signal("TERM");
+    node.child.wait().unwrap();
     let absence = lock.metadata().unwrap().modified().unwrap().elapsed().unwrap();
     assert!(absence >= Duration::from_hours(49), "a restart now would skip the wait");
 }
