@@ -163,10 +163,9 @@ final class NodeLifecycle {
 
     /** Returns how long the node was down, in milliseconds, or 0 if it has no earlier state. */
     private static long downtime(@Nullable UdpNode previous, @Nullable StateFile stateFile) {
-        if (previous != null) {
-            return previous.downtime();
-        }
-        return stateFile == null ? 0 : stateFile.downtime();
+        // Only the directory shows an absence that began before a previous run which never loaded.
+        long sinceLastLoad = stateFile == null ? 0 : stateFile.downtime();
+        return previous == null ? sinceLastLoad : Math.max(sinceLastLoad, previous.downtime());
     }
 
     private UdpNode launch(
