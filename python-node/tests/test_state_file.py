@@ -139,7 +139,9 @@ def test_a_running_node_makes_up_for_a_removed_file(tmp_path: Path, removed: str
             new_node(directory).start()
 
 
-def test_a_node_does_not_save_over_the_node_that_took_its_removed_directory(tmp_path: Path) -> None:
+def test_a_node_does_not_save_over_the_node_that_took_its_removed_directory(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     directory = tmp_path / "state"
     with new_node(directory) as node:
         node.set_local_data("first", 1)
@@ -148,9 +150,11 @@ def test_a_node_does_not_save_over_the_node_that_took_its_removed_directory(tmp_
         shutil.rmtree(directory)
         with new_node(directory):
             first.set_local_data("first", 2)
-            with pytest.raises(StopError, match="locked by another node"):
-                first.stop()
-            assert not any("first" in path.read_text() for path in directory.iterdir())
+            eventually(lambda: "locked by another node" in caplog.text, "the first node finds the other one")
+
+        with pytest.raises(StopError, match="locked by another node"):
+            first.stop()
+        assert not any("first" in path.read_text() for path in directory.iterdir())
 
 
 @pytest.mark.skipif(os.name != "posix", reason="needs fcntl")

@@ -37,6 +37,8 @@ class StateLock:
         self._directory = directory
         self._path = os.path.join(directory, "lock")
         self._descriptor = -1
+        # The node that has taken the directory may exit, but its state must not be overwritten even then.
+        self._is_given_up = False
 
     def downtime(self) -> float:
         """Returns the seconds since a node last ran in the directory."""
@@ -55,6 +57,8 @@ class StateLock:
 
         Does nothing if this node holds the lock, unless the lock file has been removed since.
         """
+        if self._is_given_up:
+            raise DirectoryInUse
         if self.is_held():
             return
 
@@ -102,6 +106,7 @@ class StateLock:
             # Other errors mean that the file system has no locks.
             if why.errno in (errno.EWOULDBLOCK, errno.EACCES):
                 self.release()
+                self._is_given_up = True
                 raise DirectoryInUse from why
 
 

@@ -36,6 +36,8 @@ final class DirectoryLock implements Closeable {
     private FileChannel channel;
     /** Tells the locked file from a later file of the same name. */
     private volatile Object lockedFile;
+    /** The node that has taken the directory may exit, but its state must not be overwritten even then. */
+    private boolean isGivenUp;
 
     /**
      * Locks an existing directory.
@@ -77,6 +79,9 @@ final class DirectoryLock implements Closeable {
      * @throws IOException when this fails or another node has taken the directory since
      */
     boolean reclaim() throws IOException {
+        if (isGivenUp) {
+            throw inUse();
+        }
         if (Files.isDirectory(directory) && Objects.equals(lockedFile, identifyFile())) {
             return false;
         }
@@ -144,6 +149,7 @@ final class DirectoryLock implements Closeable {
             isFree = opened.tryLock(0, Long.MAX_VALUE, isReadOnly) != null;
         } catch (OverlappingFileLockException _) {
             LOCKED_ELSEWHERE.add(opened);
+            isGivenUp = true;
             throw inUse();
         } catch (IOException _) {
             // Some file systems have no locks.
@@ -152,6 +158,7 @@ final class DirectoryLock implements Closeable {
 
         if (!isFree) {
             close(opened);
+            isGivenUp = true;
             throw inUse();
         }
     }

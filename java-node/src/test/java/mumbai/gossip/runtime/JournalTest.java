@@ -204,7 +204,9 @@ class JournalTest {
 
             write("k", "ours");
             assertThrows(IOException.class, () -> file.save(source));
-            assertEquals(Map.of("k", "theirs"), values(StateFile.inspect(folder, "", Long.MAX_VALUE, () -> true)));
         }
+
+        assertThrows(IOException.class, () -> file.save(source), "the other node has exited");
+        assertEquals(Map.of("k", "theirs"), values(StateFile.inspect(folder, "", Long.MAX_VALUE, () -> true)));
     }
 }
