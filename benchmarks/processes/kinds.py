@@ -46,13 +46,9 @@ KINDS = {
     "chitchat-200ms": Recipe("chitchat", "chitchat, 200 ms", "BROADCAST_INTERVAL=200"),
 }
 LOAD_NAMES = tuple(KINDS)
-# memberlist sends one packet per peer and round, so it needs this size to send as much as our 16 datagrams.
-LARGE_PACKETS = f"PACKET_SIZE={16 * 1232}"
-KINDS["rust-20kB"] = Recipe("rust", "Rust, 20 kB", LARGE_PACKETS)
-KINDS["rust-2ms"] = Recipe("rust", "Rust, 2 ms", "BROADCAST_INTERVAL=2")
 # Two transmissions reach both peers of the three nodes in `rate`, but are too few for a larger cluster.
 TUNED_FOR_RATE = f"BROADCAST_INTERVAL=10 {TUNED} RETRANSMIT=2 HANDOFF=65536"
-KINDS["memberlist-20kB"] = Recipe("memberlist", "memberlist, 20 kB", f"{TUNED_FOR_RATE} {LARGE_PACKETS}")
+# memberlist sends one packet per peer and round, so only large packets let it reach a high rate.
 KINDS["memberlist-60kB"] = Recipe("memberlist", "memberlist, 60 kB", f"{TUNED_FOR_RATE} PACKET_SIZE=60000")
 KINDS["chitchat-70ms"] = Recipe("chitchat", "chitchat, 70 ms", "BROADCAST_INTERVAL=70")
 NAMES = tuple(KINDS)
