@@ -223,14 +223,20 @@ fn query(parameters: &[Option<&str>]) -> String {
 
 /// Reports a write that no peer has confirmed. That is a failure only with `--wait`.
 fn check_confirmation(written: Written, is_required: bool) -> Result<(), CliError> {
-    match written {
-        Written::Unconfirmed if is_required => return Err(CliError::failure(UNCONFIRMED)),
-        Written::Stored if is_required => {
-            return Err(CliError::failure("stored, but the agent ignored --wait; upgrade it"));
+    let doubt = match written {
+        Written::Unconfirmed => UNCONFIRMED,
+        Written::AbsentAtNext => {
+            "the deletion is unconfirmed, because one agent did not respond and the next one does \
+             not have the key; check with `get` once the first agent is back"
         }
-        Written::Unconfirmed => report(UNCONFIRMED),
-        Written::Stored | Written::Confirmed => {}
+        Written::Stored if is_required => "stored, but the agent ignored --wait; upgrade it",
+        Written::Stored | Written::Confirmed => return Ok(()),
+    };
+
+    if is_required {
+        return Err(CliError::failure(doubt));
     }
+    report(doubt);
     Ok(())
 }
 

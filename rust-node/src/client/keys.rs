@@ -17,6 +17,9 @@ pub(crate) enum Written {
     Unconfirmed,
     /// A second node has the write.
     Confirmed,
+    /// The agent that got a deletion did not respond, and the next agent lacks the key. That agent
+    /// may have learned of the deletion, or may never have had the key.
+    AbsentAtNext,
 }
 
 impl Client {
@@ -59,9 +62,8 @@ impl Client {
             match self.attempt(&method, &path, &body).await? {
                 Attempt::Answered(session, response) => {
                     return match self.finish_write(session, response).await {
-                        // The unanswered request has deleted the key, and this agent knows.
                         Err(ClientError::UnknownKey(_)) if doubt.is_some() && before.is_some() => {
-                            Ok(Written::Confirmed)
+                            Ok(Written::AbsentAtNext)
                         }
                         result => result,
                     };

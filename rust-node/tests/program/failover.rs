@@ -266,13 +266,18 @@ fn an_unanswered_write_is_repeated_unless_the_key_has_changed_since() {
 }
 
 #[test]
-fn an_unanswered_deletion_succeeds_if_the_key_is_gone_and_spares_a_later_value() {
+fn an_unanswered_deletion_is_unconfirmed_if_the_key_is_gone_and_spares_a_later_value() {
     let crashing = mock("DELETE", CLOSED);
     let next = Agent::new();
     let _node = next.start(&[]);
     let delete = || crashing.says("delete", &["api/1", "--http", &next.port]);
 
-    assert_eq!(delete(), "");
+    for (wait, status) in [(None, 0), (Some("--wait"), 1)] {
+        let mut command = crashing.command("delete", &["api/1", "--http", &next.port]);
+        let output = command.args(wait).output().unwrap();
+        assert_eq!(output.status.code(), Some(status));
+        assert!(String::from_utf8_lossy(&output.stderr).contains("the deletion is unconfirmed"));
+    }
 
     next.set("later:1");
     assert!(delete().contains("may have applied the write"));
