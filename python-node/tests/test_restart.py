@@ -140,7 +140,8 @@ class Restarts(unittest.TestCase):
         in_memory = ProductionGossipProtocol("b", "127.0.0.1", 0)
         self.assertEqual([expects(in_memory), expects(in_memory)], [False, False])
         with mock.patch("time.time", return_value=time.time() + 49 * 3600):
-            self.assertTrue(expects(in_memory))
+            in_memory.add_node("down", first.host, first.port)
+            self.assertEqual([expects(in_memory), expects(in_memory)], [True, True])
 
     def test_a_failed_write_leaves_the_last_file(self) -> None:
         file = self.open(self.folder)

@@ -1,6 +1,7 @@
 """Turns the arguments of a node into open sockets, open files and a state machine."""
 
 import contextlib
+import math
 import os
 import random
 import time
@@ -77,6 +78,8 @@ class Startup:
         # The last runtime is kept after a stop, for reads and for the next start.
         self._runtime: Runtime | None = None
         self._queued = QueuedWrites()
+        # When the last run that was loaded stopped, or else the first run.
+        self._absent_since = math.inf
 
     @property
     def address(self) -> str:
@@ -103,6 +106,7 @@ class Startup:
         if state_file is not None:
             on_failure.callback(state_file.close)
 
+        self._record_absence()
         earlier = self._previous_run(state_file, lambda: self._has_other_seed(config.address, sockets.port))
 
         # The system's random source, because an attacker must not be able to predict a `pingId`.
@@ -190,11 +194,15 @@ class Startup:
             state_file.check_age(snapshot, self._tuning.parameters().tombstone_retention)
         return snapshot
 
+    def _record_absence(self) -> None:
+        """A run that never loaded may still have missed deletions, so it does not end an absence."""
+        previous = self._runtime
+        if previous is not None and (previous.machine.is_loaded or self._absent_since == math.inf):
+            self._absent_since = previous.stopped_at
+
     def _downtime(self, state_file: StateFile | None) -> float:
-        """Returns the seconds since the previous run."""
-        if state_file is not None:
-            return state_file.downtime
-        return time.time() - self._runtime.stopped_at if self._runtime else 0
+        """Returns the seconds since the node was last loaded."""
+        return time.time() - self._absent_since if state_file is None else state_file.downtime
 
     def _apply_queued_writes(self, machine: Machine) -> None:
         self._queued.apply_to(machine)

@@ -63,6 +63,8 @@ final class NodeLifecycle {
     private @Nullable Standby standby;
     /** The exit hook of that run. Guarded by the lock. */
     private @Nullable ExitHook exitHook;
+    /** The wall clock when the last run that was loaded ended, or else the first run. Guarded by the lock. */
+    private @Nullable Long absentSince;
 
     NodeLifecycle(
             Object lock,
@@ -101,6 +103,10 @@ final class NodeLifecycle {
                 previous.awaitStop();
                 requireNonNull(exitHook).remove();
                 carryover.addViewOf(previous);
+                // A run that never loaded may still have missed deletions, so it does not end an absence.
+                if (previous.isLoaded() || absentSince == null) {
+                    absentSince = previous.endedAt();
+                }
             }
 
             Standby next = Standby.start();
@@ -162,10 +168,10 @@ final class NodeLifecycle {
     }
 
     /** Returns how long the node was down, in milliseconds, or 0 if it has no earlier state. */
-    private static long downtime(@Nullable UdpNode previous, @Nullable StateFile stateFile) {
-        // Only the directory shows an absence that began before a previous run which never loaded.
-        long sinceLastLoad = stateFile == null ? 0 : stateFile.downtime();
-        return previous == null ? sinceLastLoad : Math.max(sinceLastLoad, previous.downtime());
+    private long downtime(@Nullable StateFile stateFile) {
+        long beforeThisProcess = stateFile == null ? 0 : stateFile.downtime();
+        long inThisProcess = absentSince == null ? 0 : System.currentTimeMillis() - absentSince;
+        return Math.max(beforeThisProcess, inThisProcess);
     }
 
     private UdpNode launch(
@@ -176,8 +182,8 @@ final class NodeLifecycle {
             @Nullable StateFile stateFile)
             throws IOException {
         boolean isDaemon = config.daemon == null ? Thread.currentThread().isDaemon() : config.daemon;
-        boolean hasMissedDeletions = StateFile.checkAge(
-                downtime(previous, stateFile), from.snapshot(), config.get(Parameter.TOMBSTONE_RETENTION));
+        boolean hasMissedDeletions =
+                StateFile.checkAge(downtime(stateFile), from.snapshot(), config.get(Parameter.TOMBSTONE_RETENTION));
 
         return new UdpNode(
                 listen,

@@ -138,6 +138,24 @@ public class SavedStateTest {
     }
 
     @Test
+    void aRunThatNeverLoadsDoesNotEndALongAbsence() throws Exception {
+        MumbaiGossipProtocol node = node(0, GossipConfig.builder().set(Parameter.TOMBSTONE_RETENTION, RETENTION));
+        node.setLocalData("k", 1);
+        node.start();
+        node.kill();
+        node.addNode("down", "127.0.0.1", freePort());
+        Thread.sleep(RETENTION.plusMillis(10));
+
+        try (RecordedLog log = new RecordedLog(StateFile.class)) {
+            node.start();
+            node.kill();
+            node.start();
+
+            assertEquals(2, log.count("this node was down"));
+        }
+    }
+
+    @Test
     void aNodeThatIsItsOnlySeedRefusesADamagedFileAndLeavesItInPlace() throws Exception {
         damageState();
         int port = freePort();
