@@ -303,7 +303,7 @@ final class NodeLifecycle {
                 return onQueue.getAsBoolean();
             }
 
-            requireActive(current, "write");
+            requireActive(current);
             isWritten = current.call(onMachine);
             hook = requireNonNull(exitHook);
         }
@@ -320,23 +320,22 @@ final class NodeLifecycle {
         return config.leaseMs == 0 && requireNonNull(exitHook).isExiting();
     }
 
-    private void requireActive(UdpNode run, String action) {
+    private void requireActive(UdpNode run) {
         if (run.hasFailed()) {
-            throw new IllegalStateException("cannot " + action + " because node " + nodeId
-                    + " has failed; check the log, and start the node again");
+            throw new IllegalStateException(
+                    "cannot write because node " + nodeId + " has failed; check the log, and start the node again");
         }
         if (!isActive(run)) {
-            throw new IllegalStateException("cannot " + action + " because node " + nodeId
+            throw new IllegalStateException("cannot write because node " + nodeId
                     + " was stopped; finish writing before you stop the node, or start it again");
         }
     }
 
     void flush(Duration timeout) {
         UdpNode current = node;
-        if (current == null) {
+        if (current == null || current.hasEnded()) {
             throw notRunning("flush()");
         }
-        requireActive(current, "flush");
 
         List<String> unconfirmed = current.flush(timeout);
         if (!unconfirmed.isEmpty()) {

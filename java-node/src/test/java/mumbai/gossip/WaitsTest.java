@@ -128,6 +128,22 @@ class WaitsTest {
     }
 
     @Test
+    void aFlushDuringAStopWaitsForTheHandoff() throws Exception {
+        node.start();
+        node.setLocalData("k", 1);
+        Thread.ofPlatform().daemon().start(() -> node.stop(FOREVER));
+        assertThrows(IllegalStateException.class, () -> {
+            while (true) {
+                node.setLocalData("k", 2);
+            }
+        });
+
+        Future<Object> flush = waiting(Executors.callable(() -> node.flush(FOREVER)));
+        seed.start();
+        assertNull(flush.get());
+    }
+
+    @Test
     void anInterruptOrTheEndOfTheNodeEndsAFlush() throws Exception {
         node.start();
         node.setLocalData("k", 1);
