@@ -369,7 +369,7 @@ final class NodeLifecycle {
             return;
         }
 
-        if (!ChangeQueue.isInListener()) {
+        if (!ChangeQueue.isInListener() && !EventLoops.isCurrentThread()) {
             current.awaitRead(hasAnswer);
         }
         if (!current.isLoaded() && !hasAnswer.getAsBoolean() && !hasWarnedOfReads.getAndSet(true)) {

@@ -23,6 +23,7 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import reactor.core.scheduler.NonBlocking;
 
 /** The calls that wait for a peer: reads of a loading node, and flushes. The node's seed is down at first. */
 @Timeout(value = 60, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
@@ -32,6 +33,19 @@ class WaitsTest {
 
     private final MumbaiGossipProtocol node = new MumbaiGossipProtocol("node", "127.0.0.1", 0);
     private MumbaiGossipProtocol seed;
+
+    static final class FrameworkThread extends Thread implements NonBlocking {
+        private final boolean isWorker;
+
+        FrameworkThread(Runnable task, boolean isWorker) {
+            super(task);
+            this.isWorker = isWorker;
+        }
+
+        public boolean isWorker() {
+            return isWorker;
+        }
+    }
 
     @BeforeEach
     void chooseSeed() throws IOException {
@@ -50,10 +64,12 @@ class WaitsTest {
         seed.kill();
     }
 
-    /** Makes a call in another thread, and returns once that call is waiting. */
+    /** Makes a call in a worker thread, and returns once that call is waiting. */
     private static <T> Future<T> waiting(Callable<T> call) throws InterruptedException {
         FutureTask<T> task = new FutureTask<>(call);
-        Thread thread = Thread.ofPlatform().daemon().start(task);
+        Thread thread = new FrameworkThread(task, /* isWorker= */ true);
+        thread.setDaemon(true);
+        thread.start();
         while (thread.getState() != Thread.State.TIMED_WAITING) {
             assertFalse(task.isDone(), "the call did not wait");
             Thread.sleep(1);
@@ -78,7 +94,7 @@ class WaitsTest {
     }
 
     @Test
-    void aReadEndsWhenItsKeyAppearsAndListenersAndTheStatusNeverWait() throws Exception {
+    void aReadEndsWhenItsKeyAppearsAndListenersEventLoopsAndTheStatusNeverWait() throws Exception {
         CompletableFuture<Map<String, Object>> listened = new CompletableFuture<>();
         node.watchKeys("", _ -> listened.complete(node.getAll("")));
         node.start();
@@ -89,6 +105,9 @@ class WaitsTest {
         assertEquals(1, read.get());
         assertEquals(Map.of("own", 1), listened.get());
         node.getClusterStatus();
+        FutureTask<Object> onEventLoop = new FutureTask<>(() -> node.getClusterData("missing"));
+        new FrameworkThread(onEventLoop, /* isWorker= */ false).start();
+        assertNull(onEventLoop.get());
 
         // The first read is still waiting, so none of these calls has used up the time.
         node.setLocalData("missing", 2);
