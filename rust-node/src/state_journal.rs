@@ -237,17 +237,24 @@ impl Chain {
 /// The valid entries of a journal. A crash can tear the last line, so that causes no warning.
 fn read_lines(path: &Path) -> Result<Vec<Entry>, StateError> {
     let text = read_text(path)?.unwrap_or_default();
-    let lines = text.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty());
-    let entries: Vec<_> = lines.map(read_line).collect();
+    let lines: Vec<_> = text.trim_ascii_end().split(|byte| *byte == b'\n').collect();
 
-    let skipped = entries.iter().rev().skip(1).filter(|entry| entry.is_none()).count();
-    if skipped > 0 {
-        tracing::warn!(
-            "{} has invalid lines: skipping {skipped}; peers restore the entries that they have",
-            path.display()
-        );
+    let mut entries = Vec::new();
+    let mut invalid = Vec::new();
+    for (number, line) in (1..).zip(&lines) {
+        match read_line(line) {
+            Some(entry) => entries.push(entry),
+            None if line.trim_ascii().is_empty() || number == lines.len() => {}
+            None => invalid.push(number),
+        }
     }
-    Ok(entries.into_iter().flatten().collect())
+
+    if let Some(first) = invalid.first() {
+        let path = path.display();
+        let count = invalid.len();
+        tracing::warn!("{path} has invalid lines: skipping {count}, starting with line {first}");
+    }
+    Ok(entries)
 }
 
 fn read_line(line: &[u8]) -> Option<Entry> {
