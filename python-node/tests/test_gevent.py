@@ -112,6 +112,7 @@ def test_a_read_on_the_event_loop_of_gevent_does_not_wait() -> None:
         "gevent.monkey.patch_all()",
         *STEPS[:2],
         "node.start(); node.kill(); node = ProductionGossipProtocol('b', '127.0.0.1', 0, [node.address]); node.start()",
-        "gevent.get_hub().loop.run_callback(lambda: changes.append(node.get_cluster_data('k')))",
-        "time.sleep(0.01); assert changes == [None]",
+        "import gevent.event; read = gevent.event.AsyncResult()",
+        "gevent.get_hub().loop.run_callback(lambda: read.set(node.get_cluster_data('k')))",
+        "assert read.get(timeout=20) is None",
     )

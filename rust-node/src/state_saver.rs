@@ -118,7 +118,8 @@ impl Saver {
     }
 
     fn save_if_due(&mut self, worker: &Worker) -> Result<(), StateError> {
-        let intact = self.saved.filter(|_| self.file.exists() && self.journal.failure().is_none());
+        let is_intact = self.file.exists() && self.journal.failure().is_none();
+        let intact = if is_intact { self.saved } else { None };
         if let Some(Saved { bytes, time, .. }) = intact {
             let earned = u128::from(self.journal.bytes()) + time.elapsed().as_millis() * ALLOWANCE;
             if earned < u128::from(bytes) {

@@ -18,7 +18,7 @@ def create_directories(directory: str) -> None:
 
 
 def read_if_present(path: str) -> bytes | None:
-    """None if there is no file."""
+    """Returns the contents of a file, or None if the file does not exist."""
     try:
         with open(path, "rb") as file:
             return file.read()

@@ -114,7 +114,10 @@ fn commands_say_whether_a_peer_has_their_write_and_fail_only_with_wait() {
         assert!(log.is_empty() || log.contains("stored on this agent only"), "{log}");
         (output.status.code().unwrap(), !log.is_empty())
     };
-    let (silent, warned, failed) = ((0, false), (0, true), (1, true));
+    // Each outcome is an exit status, and whether the command says anything.
+    let silent = (0, false);
+    let warned = (0, true);
+    let failed = (1, true);
 
     let _node = agent.start(&[]);
     assert_eq!(run("set", &["alone", "1"]), silent);

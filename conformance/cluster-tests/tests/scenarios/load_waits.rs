@@ -32,22 +32,26 @@ fn reads_wait_three_seconds_for_a_peer_and_not_again_for_a_late_one(lineup: Line
     assert_eq!(wait_after(&net, 1, 0), 3_000);
 }
 
-#[scenario]
-fn reads_wait_ten_seconds_for_a_peer_that_sends_no_entries(lineup: Lineup) {
+/// Node 1 has just started, and the network loses every SYNC message.
+fn joining_without_sync(lineup: Lineup) -> Network {
     let mut net = lineup.cluster(1);
     net.omits = Some(|message| message.kind == Type::Sync);
-    let started = net.now;
     net.join(1);
+    net
+}
+
+#[scenario]
+fn reads_wait_ten_seconds_for_a_peer_that_sends_no_entries(lineup: Lineup) {
+    let mut net = joining_without_sync(lineup);
+    let started = net.now;
     net.run(15_000);
     assert!((10_000..10_100).contains(&wait_after(&net, 1, started)));
 }
 
 #[scenario]
 fn reads_wait_up_to_25_seconds_while_entries_arrive(lineup: Lineup) {
-    let mut net = lineup.cluster(1);
-    net.omits = Some(|message| message.kind == Type::Sync);
+    let mut net = joining_without_sync(lineup);
     let started = net.now;
-    net.join(1);
     for number in 0..4 {
         net.run(6_000);
         net.set(0, "k", number);

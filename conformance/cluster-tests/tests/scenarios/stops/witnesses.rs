@@ -35,7 +35,8 @@ fn a_job_accepts_no_write_during_its_stop_and_leaves_half_a_second_after_its_sta
     begin_stop(&mut net, 3);
     assert!(!net[3].status().accepts_writes);
     let Stop { took, warns } = finish_stop(&mut net, 3);
-    assert!(took <= 250 && !warns, "{took} ms");
+    assert!(took <= 250, "{took} ms");
+    assert!(!warns);
 }
 
 #[scenario]

@@ -143,8 +143,13 @@ impl Run {
     /// Subscribes to the members and to each prefix of a node that has just started.
     async fn follow(node: Node, lease: Duration, prefixes: &[String]) -> Result<Self, NodeError> {
         let member_watcher = watch_members(&node).await?;
-        let (node, tasks, key_watchers) = (Arc::new(node), JoinSet::new(), Vec::new());
-        let mut run = Self { node, tasks, lease, key_watchers, member_watcher };
+        let mut run = Self {
+            node: Arc::new(node),
+            tasks: JoinSet::new(),
+            lease,
+            key_watchers: Vec::new(),
+            member_watcher,
+        };
         for prefix in prefixes {
             run.watch_keys(prefix);
         }
@@ -157,7 +162,8 @@ impl Run {
         let view = watcher(View::getter("watch_keys", prefix, Map::new()));
         self.key_watchers.push(Arc::clone(&view));
 
-        let (node, prefix) = (Arc::clone(&self.node), prefix.to_owned());
+        let node = Arc::clone(&self.node);
+        let prefix = prefix.to_owned();
         self.tasks.spawn(async move {
             // A stopped node has nothing to watch, and the next start subscribes again.
             let Ok(first) = node.entries(&prefix).await else { return };
