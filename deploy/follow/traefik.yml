@@ -9,7 +9,7 @@ http:
     # Avoid `passiveHealthCheck`: it also counts 5xx responses, so a few bad requests can take out every server.
     api-retry: {retry: {attempts: 20, initialInterval: 100ms}}
   serversTransports:
-    api: {forwardingTimeouts: {dialTimeout: 1s}}
+    api: {forwardingTimeouts: {dialTimeout: 1s, responseHeaderTimeout: 60s}}
   services:
     api:
       loadBalancer:
