@@ -149,14 +149,6 @@ fn flag(parameter: &str) -> String {
     key(parameter).replace('_', "-")
 }
 
-/// Explains the one default that does not mean what it says (MGP1-NET-005).
-fn default_note(parameter: &str) -> &'static str {
-    match parameter {
-        "maxPacketSize" => ", which stands for 1232, the size that every IPv6 network carries",
-        _ => "",
-    }
-}
-
 /// An error about parameters, with their flags in place of their names.
 pub(super) fn with_flags(error: &ParameterError) -> CliError {
     let mut line = error.to_string();
@@ -174,7 +166,7 @@ impl Settings {
                 .long(flag(name))
                 .value_name("N")
                 .value_parser(value_parser!(u64))
-                .help(format!("{meaning} [default: {default}{}]", default_note(name)))
+                .help(format!("{meaning} [default: {default}]"))
                 .help_heading("Parameters")
         };
         Self::augment_args(command).args(Parameters::TABLE.iter().map(argument))
