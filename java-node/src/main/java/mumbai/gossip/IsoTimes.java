@@ -61,7 +61,9 @@ final class IsoTimes extends ValueDeserializerModifier {
         mapper.addModule(new SimpleModule(IsoTimes.class.getName()).setDeserializerModifier(new IsoTimes()))
                 // The zone of a time is part of its value.
                 .disable(DateTimeFeature.ADJUST_DATES_TO_CONTEXT_TIME_ZONE)
-                .enable(DateTimeFeature.WRITE_DATES_WITH_ZONE_ID);
+                .enable(DateTimeFeature.WRITE_DATES_WITH_ZONE_ID)
+                // A Month with a numeric format is its ordinal, like any other enum constant.
+                .disable(DateTimeFeature.ONE_BASED_MONTHS);
     }
 
     @Override
@@ -81,9 +83,10 @@ final class IsoTimes extends ValueDeserializerModifier {
     }
 
     private static final class Strict extends DelegatingDeserializer {
-        private final Function<String, Object> parse;
+        /** Null if the field has a pattern of its own, which Jackson parses. */
+        private final @Nullable Function<String, Object> parse;
 
-        Strict(ValueDeserializer<?> reader, Function<String, Object> parse) {
+        Strict(ValueDeserializer<?> reader, @Nullable Function<String, Object> parse) {
             super(reader);
             this.parse = parse;
         }
@@ -96,14 +99,25 @@ final class IsoTimes extends ValueDeserializerModifier {
         /** A field with {@code @JsonFormat} is read in the format that the application chose. */
         @Override
         public ValueDeserializer<?> createContextual(DeserializationContext context, @Nullable BeanProperty field) {
-            boolean hasFormat = field != null && field.getAnnotation(JsonFormat.class) != null;
-            return hasFormat ? getDelegatee().createContextual(context, field) : this;
+            JsonFormat format = field == null ? null : field.getAnnotation(JsonFormat.class);
+            if (format == null) {
+                return this;
+            }
+
+            ValueDeserializer<?> chosen = getDelegatee().createContextual(context, field);
+            if (format.shape().isNumeric() || format.shape() == JsonFormat.Shape.ARRAY) {
+                return chosen;
+            }
+            return format.pattern().isEmpty() ? this : new Strict(chosen, null);
         }
 
         @Override
         public Object deserialize(JsonParser parser, DeserializationContext context) {
             if (!parser.hasToken(JsonToken.VALUE_STRING)) {
                 return context.handleUnexpectedToken(handledType(), parser);
+            }
+            if (parse == null) {
+                return super.deserialize(parser, context);
             }
 
             try {

@@ -75,6 +75,27 @@ class TimesTest {
     }
 
     @Test
+    void aNumberIsNoTimeInAFieldWhoseFormatIsText() {
+        record Formatted(
+                @JsonFormat(shape = JsonFormat.Shape.STRING) Instant plain,
+                @JsonFormat(pattern = "dd.MM.yyyy") LocalDate patterned) {}
+
+        for (String field : List.of("plain", "patterned")) {
+            node.setLocalData("k", Map.of(field, 1_700_000));
+            assertThrows(ValueTypeException.class, () -> node.get("k", Formatted.class), field);
+        }
+    }
+
+    @Test
+    void aMonthWithANumericFormatIsItsOrdinalAsInEarlierReleases() {
+        record Numbered(@JsonFormat(shape = JsonFormat.Shape.NUMBER) Month month) {}
+
+        node.setLocalData("k", new Numbered(Month.MARCH));
+        assertEquals(Map.of("month", 2), node.getClusterData("k"));
+        assertEquals(new Numbered(Month.MARCH), node.get("k", Numbered.class));
+    }
+
+    @Test
     void anInstantIsNoLocalTime() {
         node.setLocalData("k", TIME.toInstant());
         assertThrows(ValueTypeException.class, () -> node.get("k", LocalDate.class));
