@@ -10,6 +10,7 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.LinkOption;
 import java.nio.file.Path;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.regex.Matcher;
@@ -81,23 +82,23 @@ record JournalFiles(Path directory) {
     }
 
     private static void replay(Path file, BufferedReader in, Map<String, Entry> entries) throws IOException {
-        long lines = 0;
-        long invalid = 0;
-        long firstInvalid = Long.MAX_VALUE;
+        long number = 0;
+        List<Long> invalid = new ArrayList<>();
         for (String line = in.readLine(); line != null; line = in.readLine()) {
-            lines++;
+            number++;
             // A crash of the host can leave zero bytes after a complete line.
             if (!apply(line.trim(), entries)) {
-                invalid++;
-                firstInvalid = Math.min(firstInvalid, lines);
+                invalid.add(number);
             }
         }
 
         // A torn last line is the normal result of a crash.
-        if (firstInvalid < lines) {
+        invalid.remove(Long.valueOf(number));
+        if (!invalid.isEmpty()) {
             LOGGER.log(
                     System.Logger.Level.WARNING,
-                    file + " has invalid lines: skipping " + invalid + ", starting with line " + firstInvalid);
+                    file + " has invalid lines: skipping " + invalid.size() + ", starting with line "
+                            + invalid.getFirst());
         }
     }
 
