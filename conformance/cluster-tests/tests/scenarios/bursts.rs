@@ -15,9 +15,9 @@ fn bursting(lineup: Lineup, prepare: fn(&mut Network)) -> Network {
     net
 }
 
-/// Runs for 100 ms, and returns how many datagrams node 0 broadcasts to node 1.
-fn pace(net: &mut Network) -> usize {
-    let sent = net.record(100);
+/// Runs for a time, and returns how many datagrams node 0 broadcasts to node 1.
+fn broadcasts(net: &mut Network, ms: u64) -> usize {
+    let sent = net.record(ms);
     let to_peer = sent.iter().filter(|sent| (sent.from, sent.to) == (host(0), host(1)));
     to_peer.filter(|sent| is_broadcast(&net.decode(&sent.bytes))).count()
 }
@@ -25,7 +25,7 @@ fn pace(net: &mut Network) -> usize {
 #[scenario]
 fn a_burst_speeds_up_while_all_neighbors_relay_it(lineup: Lineup) {
     let mut net = bursting(lineup, |_| {});
-    let pace = pace(&mut net);
+    let pace = broadcasts(&mut net, 100);
     assert!(pace > 2 * LEAST_PACE, "{pace} datagrams");
     net.until(200, |net| net.has_converged());
 }
@@ -36,6 +36,19 @@ fn a_burst_keeps_the_least_pace_beside_a_slow_or_crashed_neighbor(lineup: Lineup
     for trouble in troubles {
         let mut net = bursting(lineup, trouble);
         // The recent entries that follow a probe or an answer can add a few datagrams.
-        assert!((LEAST_PACE..LEAST_PACE + 10).contains(&pace(&mut net)));
+        assert!((LEAST_PACE..LEAST_PACE + 10).contains(&broadcasts(&mut net, 100)));
     }
+}
+
+#[scenario]
+fn a_broadcast_grows_only_as_far_as_a_socket_buffer_can_hold_it(lineup: Lineup) {
+    // The adapters' buffers have no room for more of these packets than the least pace sends.
+    let large_packets = encrypted().and(without_exchanges()).with("maxPacketSize", 16_384);
+    let mut net = lineup.cluster_with(3, large_packets);
+    net.latency = 1..=1;
+    net.write(0, "k", 3_000, 500);
+    net.run(15);
+
+    let sent = broadcasts(&mut net, 30);
+    assert!((LEAST_PACE * 3 / 10..LEAST_PACE * 4 / 10).contains(&sent), "{sent} datagrams");
 }
