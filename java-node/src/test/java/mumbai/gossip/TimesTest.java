@@ -88,7 +88,8 @@ class TimesTest {
 
     @Test
     void aMonthWithANumericFormatIsItsOrdinalAsInEarlierReleases() {
-        record Numbered(@JsonFormat(shape = JsonFormat.Shape.NUMBER) Month month) {}
+        record Numbered(
+                @JsonFormat(shape = JsonFormat.Shape.NUMBER) Month month) {}
 
         node.setLocalData("k", new Numbered(Month.MARCH));
         assertEquals(Map.of("month", 2), node.getClusterData("k"));
