@@ -19,8 +19,9 @@ from support.samples import write_broken_node
 DATA = Path(__file__).with_name("data")
 # The stored bundle, report and implementation files are about a node that fails this test case.
 CASE = "MGP1-JSN-004/datagrams"
-# The values of the stored directories that have journals. This one has a stale journal and two that count. They hold a
-# deletion, a registration over a saved value, a write with a smaller timestamp than its predecessor's, and a torn end.
+# The values of the stored directories that have journals. This one has a stale journal and two that
+# count. They hold a deletion, a registration over a saved value, a write with a smaller timestamp
+# than its predecessor's, and a torn end.
 JOURNALED = {
     "killed-during-a-snapshot": {
         "kept": "größer",
@@ -93,7 +94,8 @@ def test_a_rollback_and_another_upgrade_lose_nothing(language, peers, tmp_path):
     node.close()
     assert not any(journal.read_bytes() for journal in tmp_path.glob("journal.*"))
 
-    # A later run that is killed leaves such a journal, which the previous release neither reads nor deletes.
+    # A later run that is killed leaves such a journal, which the previous release neither reads nor
+    # deletes.
     state = json.loads((tmp_path / "state.json").read_text())
     stale = {"kept": state["entries"]["kept"] | {"value": "stale"}}
     (tmp_path / f"journal.{state['journal']}").write_text("\n" + json.dumps(stale))

@@ -44,7 +44,8 @@ def test_a_backup_restores_a_running_cluster_a_lost_one_and_a_separate_one(site:
     subprocess.run(["sh", "-ec", roll_back], cwd=site.directory, check=True)
     assert json.loads(get(site.url(0, "/keys"))) == ENTRIES
 
-    # The journal of a killed node follows a later snapshot, so it must not be applied to the backup.
+    # The journal of a killed node follows a later snapshot, so it must not be applied to the
+    # backup.
     run("set", "later", "1")
     wait_for_snapshot("later")
     run("delete", "object")

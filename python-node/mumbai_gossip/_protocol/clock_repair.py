@@ -29,7 +29,8 @@ class BlindWrites:
 
     def __init__(self, *, is_encrypted: bool) -> None:
         self._is_encrypted = is_encrypted
-        # When each key was written since the start or the last step. None once a peer has agreed with the clock.
+        # When each key was written since the start or the last step. None once a peer has agreed
+        # with the clock.
         self._written: dict[str, Mono] | None = {} if is_encrypted else None
 
     def record(self, key: str, written: Mono) -> None:

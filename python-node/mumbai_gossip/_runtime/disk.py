@@ -30,7 +30,8 @@ def read_if_present(path: str) -> bytes | None:
 
 def replace(path: str, temporary: str, data: bytes) -> None:
     """Replaces a file atomically and durably. Raises OSError."""
-    # Unlink rather than open whatever has the temporary name, because it may be a link to another file.
+    # Unlink rather than open whatever has the temporary name, because it may be a link to another
+    # file.
     with contextlib.suppress(OSError):
         os.unlink(temporary)
     try:

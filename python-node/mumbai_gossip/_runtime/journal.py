@@ -81,7 +81,8 @@ class Journal:
     def __init__(self, directory: str, lock: StateLock) -> None:
         self._directory = directory
         self._lock = lock
-        # No earlier run has used this number, so no journal that it has left can be mistaken for this one.
+        # No earlier run has used this number, so no journal that it has left can be mistaken for
+        # this one.
         self.number = time.time_ns() // 1_000
         # The bytes that were appended since the last switch.
         self.growth = 0
@@ -129,7 +130,8 @@ class Journal:
         descriptor, self._descriptor = self._descriptor, -1
         self._opened = None
         if descriptor >= 0:
-            # A network file system can report an earlier write's error here, but `sync` reports that too.
+            # A network file system can report an earlier write's error here, but `sync` reports
+            # that too.
             with contextlib.suppress(OSError):
                 os.close(descriptor)
 

@@ -25,7 +25,8 @@ from .state_lock import DirectoryInUse, StateLock
 
 _DISK_FULL = (errno.ENOSPC, errno.EDQUOT)
 _TOUCH_INTERVAL_SECONDS = 60
-# Snapshots write at most this much more than the journal does, which still saves a small store every second.
+# Snapshots write at most this much more than the journal does, which still saves a small store
+# every second.
 _SNAPSHOT_BYTES_PER_SECOND = 100_000
 
 
@@ -145,8 +146,8 @@ class StateFile:
         self._lock = StateLock(directory)
         self.journal = journal.Journal(directory, self._lock)
         self.failed_saves = 0
-        # Whether the file is damaged. It must stay so until the node has synced with a peer, or a later run would be
-        # ready with only a part of the store.
+        # Whether the file is damaged. It must stay so until the node has synced with a peer, or a
+        # later run would be ready with only a part of the store.
         self.awaits_sync = False
 
         # The snapshot that is known to be in the file.
@@ -205,7 +206,8 @@ class StateFile:
         numbers = journal.numbers_from(self._directory, first_journal)
         if first_journal is not None:
             self.journal.number = max(numbers, default=first_journal)
-            # If the first snapshot fails, the new journal could otherwise close the gap before a stale one.
+            # If the first snapshot fails, the new journal could otherwise close the gap before a
+            # stale one.
             self.journal.delete_all_but(numbers)
         return _with_journals(snapshot, self._directory, numbers, self._warn)
 

@@ -99,7 +99,8 @@ def valid_entries(items: Iterable[tuple[str, Any]]) -> tuple[list[Entry], list[t
     for key, item in items:
         try:
             entry = Entry(key, item)
-            # Nest the entry as deeply as a message does, because peers would reject a whole message that is too deep.
+            # Nest the entry as deeply as a message does, because peers would reject a whole message
+            # that is too deep.
             parse(f'{{"":{{"":{{{entry.text}}}}}}}'.encode())
             if valid.setdefault(key, entry) is not entry:
                 raise Rejected("json.duplicate")

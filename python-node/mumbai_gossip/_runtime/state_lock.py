@@ -37,7 +37,8 @@ class StateLock:
         self._directory = directory
         self._path = os.path.join(directory, "lock")
         self._descriptor = -1
-        # The node that has taken the directory may exit, but its state must not be overwritten even then.
+        # The node that has taken the directory may exit, but its state must not be overwritten even
+        # then.
         self._is_given_up = False
 
     def downtime(self) -> float:
@@ -119,6 +120,7 @@ def _add_record_lock(descriptor: int, kind: int) -> None:
     try:
         fcntl.fcntl(descriptor, _F_OFD_SETLK, request)
     except BlockingIOError, PermissionError:
-        # On SMB, the conflict can be with this node's own `flock`. There, either lock excludes both kinds.
+        # On SMB, the conflict can be with this node's own `flock`. There, either lock excludes both
+        # kinds.
         fcntl.flock(descriptor, fcntl.LOCK_UN)
         fcntl.fcntl(descriptor, _F_OFD_SETLK, request)

@@ -12,8 +12,9 @@ from .._protocol.flushes import Flush
 from .._threads import is_own_thread
 from ..errors import FlushError
 
-# A waiting thread checks again after this time, because a fork or an exception can keep it from being woken.
-# gevent would also take a wait without a timeout for a deadlock, if the node's threads are native.
+# A waiting thread checks again after this time, because a fork or an exception can keep it from
+# being woken. gevent would also take a wait without a timeout for a deadlock, if the node's threads
+# are native.
 _IDLE_SECONDS = 1.0
 
 

@@ -1,4 +1,5 @@
-//! How fast a burst of writes spreads. The nodes are encrypted, so that each write takes a datagram.
+//! How fast a burst of writes spreads. The nodes are encrypted, so that each write takes a
+//! datagram.
 
 use crate::support::*;
 

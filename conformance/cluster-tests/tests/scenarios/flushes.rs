@@ -1,4 +1,5 @@
-//! A flush succeeds only once a peer holds the node's earlier writes. Node 0 is the node that flushes.
+//! A flush succeeds only once a peer holds the node's earlier writes. Node 0 is the node that
+//! flushes.
 
 use crate::support::*;
 

@@ -54,7 +54,8 @@ fn a_node_that_leaves_is_silent_and_dead_within_the_verify_timeout_and_then_remo
 #[scenario]
 fn a_pause_of_4_seconds_makes_no_member_dead(lineup: Lineup) {
     let (size, pauses) = lineup.in_rust((30, 20), (10, 4));
-    // With loss, a heartbeat can already be two seconds old, as in one of 120 pauses among 30 nodes.
+    // With loss, a heartbeat can already be two seconds old, as in one of 120 pauses among 30
+    // nodes.
     for (loss, most_deaths) in [(0.0, 0), (0.1, 1)] {
         let mut net = lineup.cluster(size);
         net.loss = loss;

@@ -40,8 +40,8 @@ impl ClockRepair {
 
 /// The writes of an encrypted node that no peer's clock has vouched for.
 ///
-/// With a wrong clock, such a node hears from nobody (MGP1-SEA-008), so it cannot refuse a write. It
-/// dates these writes again when its clock steps, or they would lose against older values.
+/// With a wrong clock, such a node hears from nobody (MGP1-SEA-008), so it cannot refuse a write.
+/// It dates these writes again when its clock steps, or they would lose against older values.
 #[derive(Debug, Default)]
 pub(super) struct BlindWrites {
     /// When each key was written since the start or the last step. `None` once a peer has agreed

@@ -1,16 +1,17 @@
 //! Lets a broadcast have more than [`BURST`](super::pace::BURST) datagrams while peers keep up.
 //!
-//! Every node broadcasts every new entry once, and ring neighbors send to each other (MGP1-DIS-003).
-//! So a neighbor that keeps up sends this node about as many datagrams as it gets, which are its
-//! *echoes*. This node may be ahead of each neighbor by as many datagrams as that neighbor has sent
-//! in the last 50 ms.
+//! Every node broadcasts every new entry once, and ring neighbors send to each other
+//! (MGP1-DIS-003). So a neighbor that keeps up sends this node about as many datagrams as it gets,
+//! which are its *echoes*. This node may be ahead of each neighbor by as many datagrams as that
+//! neighbor has sent in the last 50 ms.
 
 use alloc::collections::BTreeMap;
 use core::net::SocketAddr;
 
 use super::time::Mono;
 
-/// For how many milliseconds an echo counts as recent. Broadcasts cannot grow if echoes take longer.
+/// For how many milliseconds an echo counts as recent. Broadcasts cannot grow if echoes take
+/// longer.
 const RECENT_FOR: f64 = 50.0;
 /// For how many milliseconds a neighbor owes an echo. Lost datagrams and replaced entries get none.
 const OWED_FOR: f64 = 1_000.0;

@@ -38,7 +38,8 @@ use crate::wire::{Digests, Entry, Message};
 
 /// The number of unconfirmed entries that a probe tries to carry.
 const SAMPLE: usize = 32;
-/// The number of probes whose entries are remembered. An answer to an older one is most likely lost.
+/// The number of probes whose entries are remembered. An answer to an older one is most likely
+/// lost.
 const MAX_CARRIED: usize = 256;
 
 #[derive(Debug)]

@@ -11,13 +11,15 @@ import mumbai.gossip.runtime.StopWait;
 import mumbai.gossip.runtime.UdpNode;
 
 /**
- * Retracts a run's registrations, and hands off and saves its entries, when the JVM exits without a stop.
+ * Retracts a run's registrations, and hands off and saves its entries, when the JVM exits without a
+ * stop.
  *
  * <p>It does not stop the node, because hooks run concurrently and the application's hook may still write. The JVM
  * halts as soon as that hook returns, so a <em>late write</em>, which is one made during the exit, waits for its own
  * handoff. This class never takes the node's monitor, because the thread that calls {@code System.exit} may hold it.
  *
- * <p>A flush would not do, because it ignores the entries of other writers, and waits in vain on a lone node.
+ * <p>A flush would not do, because it ignores the entries of other writers, and waits in vain on a
+ * lone node.
  */
 final class ExitHook {
     private static final System.Logger LOGGER = new BackgroundLogger(MumbaiGossipProtocol.class);

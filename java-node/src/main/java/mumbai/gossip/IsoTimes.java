@@ -31,8 +31,9 @@ import tools.jackson.databind.json.JsonMapper;
 import tools.jackson.databind.module.SimpleModule;
 
 /**
- * Makes the default mapper write {@code java.time} values as ISO 8601 strings, and read only those. By itself, Jackson
- * reads 3 as March, milliseconds as an {@code Instant} in the year 55841, and an instant as a {@code LocalDate}.
+ * Makes the default mapper write {@code java.time} values as ISO 8601 strings, and read only those.
+ * By itself, Jackson reads 3 as March, milliseconds as an {@code Instant} in the year 55841, and an
+ * instant as a {@code LocalDate}.
  */
 final class IsoTimes extends ValueDeserializerModifier {
     private static final long serialVersionUID = 1L;
@@ -53,7 +54,8 @@ final class IsoTimes extends ValueDeserializerModifier {
     private IsoTimes() {}
 
     static void configure(JsonMapper.Builder mapper) {
-        // Otherwise these types would be numbers, like a Date, and an Instant would have too many digits.
+        // Otherwise these types would be numbers, like a Date, and an Instant would have too many
+        // digits.
         for (Class<?> type : PARSERS.keySet()) {
             mapper.withConfigOverride(type, it -> it.setFormat(JsonFormat.Value.forShape(JsonFormat.Shape.STRING)));
         }

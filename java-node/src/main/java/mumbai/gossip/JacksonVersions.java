@@ -4,8 +4,9 @@ import com.fasterxml.jackson.annotation.JsonProperty;
 import tools.jackson.databind.cfg.PackageVersion;
 
 /**
- * Checks the versions of Jackson that the application's build has selected. Spring Boot overrides the versions that a
- * library asks for, and Jackson would fail only at the first typed value, with a {@code NoClassDefFoundError}.
+ * Checks the versions of Jackson that the application's build has selected. Spring Boot overrides
+ * the versions that a library asks for, and Jackson would fail only at the first typed value, with
+ * a {@code NoClassDefFoundError}.
  */
 final class JacksonVersions {
     private JacksonVersions() {}
@@ -19,7 +20,8 @@ final class JacksonVersions {
                             + "; on Spring Boot 4, set the build property jackson-bom.version to 3.3.1");
         }
 
-        // jackson-annotations has no version constant, so look for the newest annotation that databind uses.
+        // jackson-annotations has no version constant, so look for the newest annotation that
+        // databind uses.
         String newest = minor == 1 ? "JsonSerializeAs" : "JsonApplyView";
         if (JsonProperty.class.getResource(newest + ".class") == null) {
             throw new IllegalStateException("jackson-annotations is too old for jackson-databind "

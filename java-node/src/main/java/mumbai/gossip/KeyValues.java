@@ -35,7 +35,8 @@ final class KeyValues {
         Entry entry = checkedEntry(requireNonNull(key, "key"), value, registered);
         lifecycle.write(
                 (machine, now) -> {
-                    // Writing and retracting a registration would delete what its key holds, such as a maintenance.
+                    // Writing and retracting a registration would delete what its key holds, such
+                    // as a maintenance.
                     if (registered && lifecycle.haveRegistrationsEnded()) {
                         return false;
                     }

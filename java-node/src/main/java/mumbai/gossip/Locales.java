@@ -12,8 +12,8 @@ import tools.jackson.databind.module.SimpleModule;
 import tools.jackson.databind.ser.std.ToStringSerializer;
 
 /**
- * Stores a {@code Locale} as its {@code toString}, as Jackson 2 did, and reads it back. By itself, Jackson takes the
- * script in {@code zh_TW_#Hant} for a variant.
+ * Stores a {@code Locale} as its {@code toString}, as Jackson 2 did, and reads it back. By itself,
+ * Jackson takes the script in {@code zh_TW_#Hant} for a variant.
  */
 final class Locales {
     private Locales() {}

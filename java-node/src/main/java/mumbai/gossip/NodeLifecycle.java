@@ -103,7 +103,8 @@ final class NodeLifecycle {
                 previous.awaitStop();
                 requireNonNull(exitHook).remove();
                 carryover.addViewOf(previous);
-                // A run that never loaded may still have missed deletions, so it does not end an absence.
+                // A run that never loaded may still have missed deletions, so it does not end an
+                // absence.
                 if (previous.isLoaded() || absentSince == null) {
                     absentSince = previous.endedAt();
                 }
@@ -313,8 +314,8 @@ final class NodeLifecycle {
     }
 
     /**
-     * Returns whether a registration would have to end at once, because the JVM is exiting. Must be called within a
-     * {@link #write}.
+     * Returns whether a registration would have to end at once, because the JVM is exiting. Must be
+     * called within a {@link #write}.
      */
     boolean haveRegistrationsEnded() {
         return config.leaseMs == 0 && requireNonNull(exitHook).isExiting();

@@ -6,8 +6,8 @@ import java.util.Map;
 /**
  * The writes of an encrypted node that no peer's clock has vouched for.
  *
- * <p>With a wrong clock, such a node hears from nobody (MGP1-SEA-008), so it cannot refuse a write. It dates these
- * writes again when its clock steps, or they would lose against older values.
+ * <p>With a wrong clock, such a node hears from nobody (MGP1-SEA-008), so it cannot refuse a write.
+ * It dates these writes again when its clock steps, or they would lose against older values.
  */
 final class BlindWrites {
     private final boolean isEncrypted;

@@ -5,11 +5,13 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * Lets a broadcast have more than {@link Broadcast#DATAGRAMS_AT_ONCE} datagrams while peers keep up.
+ * Lets a broadcast have more than {@link Broadcast#DATAGRAMS_AT_ONCE} datagrams while peers keep
+ * up.
  *
- * <p>Every node broadcasts every new entry once, and ring neighbors send to each other (MGP1-DIS-003). So a neighbor
- * that keeps up sends this node about as many datagrams as it gets, which are its <em>echoes</em>. This node may be
- * ahead of each neighbor by as many datagrams as that neighbor has sent in the last 50 ms.
+ * <p>Every node broadcasts every new entry once, and ring neighbors send to each other
+ * (MGP1-DIS-003). So a neighbor that keeps up sends this node about as many datagrams as it gets,
+ * which are its <em>echoes</em>. This node may be ahead of each neighbor by as many datagrams as
+ * that neighbor has sent in the last 50 ms.
  */
 final class Echoes {
     /** For how many milliseconds an echo counts as recent. Broadcasts cannot grow if echoes take longer. */

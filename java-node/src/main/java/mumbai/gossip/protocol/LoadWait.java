@@ -1,8 +1,8 @@
 package mumbai.gossip.protocol;
 
 /**
- * How long a library's reads wait for a loading node, instead of saying that a key is missing. A wait does not begin
- * again for a peer that answers late.
+ * How long a library's reads wait for a loading node, instead of saying that a key is missing. A
+ * wait does not begin again for a peer that answers late.
  */
 record LoadWait(Mono until, Mono limit) {
     /** The wait for a first answer, in milliseconds. A node must be usable while its seeds are down. */

@@ -15,8 +15,8 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.BooleanSupplier;
 
 /**
- * The file {@code lock} in a state directory. An {@code fcntl} lock on it keeps out the nodes of all languages, and its
- * modification time tells the next run how long the node was down.
+ * The file {@code lock} in a state directory. An {@code fcntl} lock on it keeps out the nodes of
+ * all languages, and its modification time tells the next run how long the node was down.
  */
 final class DirectoryLock implements Closeable {
     static final String LOCK_FILE = "lock";
@@ -74,7 +74,8 @@ final class DirectoryLock implements Closeable {
     }
 
     /**
-     * Creates and locks the directory again if it or the lock file was removed, and returns whether that was needed.
+     * Creates and locks the directory again if it or the lock file was removed, and returns whether
+     * that was needed.
      *
      * @throws IOException when this fails or another node has taken the directory since
      */
@@ -145,7 +146,8 @@ final class DirectoryLock implements Closeable {
     private void acquire(FileChannel opened, boolean isReadOnly) throws IOException {
         boolean isFree;
         try {
-            // A read-only channel allows only a shared lock, which still excludes a node that can write.
+            // A read-only channel allows only a shared lock, which still excludes a node that can
+            // write.
             isFree = opened.tryLock(0, Long.MAX_VALUE, isReadOnly) != null;
         } catch (OverlappingFileLockException _) {
             LOCKED_ELSEWHERE.add(opened);

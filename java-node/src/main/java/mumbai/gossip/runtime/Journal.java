@@ -18,11 +18,11 @@ import java.util.concurrent.ConcurrentHashMap;
 import mumbai.gossip.wire.Entry;
 
 /**
- * Appends the entries that a node stores to {@code journal.N}, where N is the number that the latest snapshot names or
- * is about to name. {@link JournalFiles} has the format and the replay.
+ * Appends the entries that a node stores to {@code journal.N}, where N is the number that the
+ * latest snapshot names or is about to name. {@link JournalFiles} has the format and the replay.
  *
- * <p>A journal has a <em>gap</em> if it may lack an entry. Only a snapshot repairs that. The node appends under its
- * lock, so this class never holds its monitor during an fsync.
+ * <p>A journal has a <em>gap</em> if it may lack an entry. Only a snapshot repairs that. The node
+ * appends under its lock, so this class never holds its monitor during an fsync.
  */
 final class Journal implements Closeable {
     private static final System.Logger LOGGER = new BackgroundLogger(Journal.class);
@@ -90,7 +90,8 @@ final class Journal implements Closeable {
     }
 
     private OutputStream open() throws IOException {
-        // After a backup was restored, the next journal can be a stale one, which a replay must not reach.
+        // After a backup was restored, the next journal can be a stale one, which a replay must not
+        // reach.
         Files.deleteIfExists(files.path(number + 1));
 
         Path file = files.path(number);
@@ -140,7 +141,8 @@ final class Journal implements Closeable {
     }
 
     /**
-     * Moves on to the journal that follows a snapshot. Nothing may be stored between this call and the snapshot.
+     * Moves on to the journal that follows a snapshot. Nothing may be stored between this call and
+     * the snapshot.
      *
      * @param isRetry whether the last snapshot has failed. Its journal then serves again, so that journals do not pile
      *     up, unless a gap would make an older line win against the new snapshot

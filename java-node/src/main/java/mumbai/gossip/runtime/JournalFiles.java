@@ -22,8 +22,8 @@ import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.RefusedException;
 
 /**
- * The names and the format of the journals in a state directory. Each entry is a line feed followed by {@code
- * {"key":{...}}}, so a torn line never spoils the next.
+ * The names and the format of the journals in a state directory. Each entry is a line feed followed
+ * by {@code {"key":{...}}}, so a torn line never spoils the next.
  */
 record JournalFiles(Path directory) {
     private static final System.Logger LOGGER = BackgroundLogger.awaited(StateFile.class);
@@ -66,8 +66,8 @@ record JournalFiles(Path directory) {
     }
 
     /**
-     * Applies journals to the entries of a snapshot. The last line of a key wins whatever its timestamp, because a write
-     * after a corrected clock has a smaller one.
+     * Applies journals to the entries of a snapshot. The last line of a key wins whatever its
+     * timestamp, because a write after a corrected clock has a smaller one.
      */
     void replay(List<Long> numbers, Map<String, Entry> entries) throws IOException {
         for (long number : numbers) {

@@ -8,14 +8,15 @@ import java.util.concurrent.locks.LockSupport;
 import java.util.function.BooleanSupplier;
 
 /**
- * The application's threads that wait for a node. The node checks their conditions after each step, so that a datagram
- * does not wake all threads of a server.
+ * The application's threads that wait for a node. The node checks their conditions after each step,
+ * so that a datagram does not wake all threads of a server.
  */
 final class Waiters {
     private final Map<Thread, BooleanSupplier> conditions = new ConcurrentHashMap<>();
 
     /**
-     * Waits until a condition holds, the time is up, or the caller is interrupted. The caller keeps its interrupt.
+     * Waits until a condition holds, the time is up, or the caller is interrupted. The caller keeps
+     * its interrupt.
      *
      * @param condition must take no lock, because the node's thread checks it too
      */
