@@ -63,9 +63,7 @@ final class IsoTimes extends ValueDeserializerModifier {
         mapper.addModule(new SimpleModule(IsoTimes.class.getName()).setDeserializerModifier(new IsoTimes()))
                 // The zone of a time is part of its value.
                 .disable(DateTimeFeature.ADJUST_DATES_TO_CONTEXT_TIME_ZONE)
-                .enable(DateTimeFeature.WRITE_DATES_WITH_ZONE_ID)
-                // A Month with a numeric format is its ordinal, like any other enum constant.
-                .disable(DateTimeFeature.ONE_BASED_MONTHS);
+                .enable(DateTimeFeature.WRITE_DATES_WITH_ZONE_ID);
     }
 
     @Override
@@ -102,7 +100,8 @@ final class IsoTimes extends ValueDeserializerModifier {
         @Override
         public ValueDeserializer<?> createContextual(DeserializationContext context, @Nullable BeanProperty field) {
             JsonFormat format = field == null ? null : field.getAnnotation(JsonFormat.class);
-            if (format == null) {
+            // Writers disagree on whether January is 0 or 1, so a Month is always its name.
+            if (format == null || handledType() == Month.class) {
                 return this;
             }
 

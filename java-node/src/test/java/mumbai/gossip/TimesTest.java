@@ -87,13 +87,15 @@ class TimesTest {
     }
 
     @Test
-    void aMonthWithANumericFormatIsItsOrdinalAsInEarlierReleases() {
+    void aNumberIsNoMonthEvenInAFieldWhoseFormatIsNumeric() {
         record Numbered(
                 @JsonFormat(shape = JsonFormat.Shape.NUMBER) Month month) {}
 
         node.setLocalData("k", new Numbered(Month.MARCH));
-        assertEquals(Map.of("month", 2), node.getClusterData("k"));
         assertEquals(new Numbered(Month.MARCH), node.get("k", Numbered.class));
+
+        node.setLocalData("k", Map.of("month", 2));
+        assertThrows(ValueTypeException.class, () -> node.get("k", Numbered.class));
     }
 
     @Test
