@@ -102,15 +102,17 @@ fn the_tombstone_of_a_registration_is_archived(lineup: Lineup) {
 
 #[scenario]
 fn a_tombstone_that_expired_under_a_fast_clock_does_not_delete_a_later_write(lineup: Lineup) {
-    let mut net = lineup.cluster_with(1, forgetful());
+    // A lone node would keep the tombstone in its queue, and broadcast it to the first member.
+    let mut net = lineup.cluster_with(2, forgetful());
     net.set_clock(0, HOUR);
     net.set(0, "lock", "old");
     delete_and_expire(&mut net, "lock");
 
+    net.kill(1);
     net.set_clock(0, 0);
-    net.join(1);
+    net.join(2);
     net.run(2_000);
-    net.set(1, "lock", "new");
+    net.set(2, "lock", "new");
     net.run(1_000);
     assert!(net.all_read("lock", "new"));
 }

@@ -48,8 +48,9 @@ fn a_broadcast_grows_only_as_far_as_a_socket_buffer_can_hold_it(lineup: Lineup) 
     let mut net = lineup.cluster_with(3, large_packets);
     net.latency = 1..=1;
     net.write(0, "k", 3_000, 500);
-    net.run(15);
+    // Without that limit, the broadcasts would have begun to grow by now.
+    net.run(40);
 
-    let sent = broadcasts(&mut net, 30);
-    assert!((LEAST_PACE * 3 / 10..LEAST_PACE * 4 / 10).contains(&sent), "{sent} datagrams");
+    let sent = broadcasts(&mut net, 20);
+    assert!((LEAST_PACE / 5..LEAST_PACE / 5 + 4).contains(&sent), "{sent} datagrams");
 }
