@@ -27,8 +27,8 @@ def test_no_pod_waits_for_another_pod_to_be_created():
 
 def test_the_memory_limit_exceeds_the_manuals_figure_for_the_size_limits():
     page = (ROOT / "docs/guarantees.md").read_text()
-    [(store, archive)] = re.findall(r"^\| Rust \| (\d+) MiB \| (\d+) MiB \|$", page, re.MULTILINE)
+    [peak] = re.findall(r"^\| Rust \| (\d+) MiB \|$", page, re.MULTILINE)
     [container] = stateful_set()["template"]["spec"]["containers"]
     limit = container["resources"]["limits"]["memory"]
 
-    assert int(limit[:-2]) * MEBIBYTES[limit[-2:]] > int(store) + int(archive)
+    assert int(limit[:-2]) * MEBIBYTES[limit[-2:]] > int(peak)
