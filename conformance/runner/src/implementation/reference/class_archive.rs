@@ -45,6 +45,8 @@ pub(super) fn of(jdk: &Jdk, jar: &Path, node: &CommandLine) -> Option<PathBuf> {
     // Nodes start faster from this static archive than from one of `-XX:ArchiveClassesAtExit`.
     let mut dump = Command::new(jdk.java());
     dump.arg("-Xshare:dump")
+        // This saves another quarter of each start's CPU time.
+        .arg("-XX:+AOTClassLinking")
         .arg(format!("-XX:SharedClassListFile={}", list.display()))
         .arg(format!("-XX:SharedArchiveFile={}", unfinished.display()))
         .arg("-cp")
