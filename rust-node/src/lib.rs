@@ -140,48 +140,27 @@
 //! repository's `spec/v1` directory. `mumbai-conformance spec MGP1-REC-002` prints a requirement.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
-// Without the agent, parts of the shared modules have no caller. The default build finds dead code.
-#![cfg_attr(all(feature = "node-cli", not(feature = "cli")), allow(dead_code, unused_imports))]
 
-// The agent's modules use the library through its public paths, as any application would. The
-// exceptions are atomic steps on the node's task, and the hidden items of `mumbai-gossip-proto`.
-#[cfg(feature = "node-cli")]
+// Lets the agent and the command line use the library through its public paths.
 extern crate self as mumbai_gossip;
 
-#[cfg(feature = "node-cli")]
-mod address;
+// Neither the agent nor the command line is part of the supported API. They are in the library so
+// that the conformance suite can embed the command line, and the agent can reach the node's task.
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub mod agent;
 mod atomic_file;
-// The command line is in the library so that the conformance suite can embed the reference node.
-// It is not part of the supported API.
 #[cfg(feature = "node-cli")]
 #[doc(hidden)]
 pub mod cli;
-#[cfg(feature = "cli")]
-mod client;
-#[cfg(feature = "cli")]
-mod dns;
-#[cfg(feature = "cli")]
-mod http;
 mod key_file;
-#[cfg(feature = "cli")]
-mod open_files;
 mod runtime;
 pub mod sealed;
-#[cfg(feature = "node-cli")]
-mod secrets;
-#[cfg(feature = "cli")]
-mod services;
 mod state_file;
 mod state_format;
 mod state_journal;
 mod state_lock;
 mod state_saver;
-#[cfg(feature = "node-cli")]
-mod terminal;
-#[cfg(feature = "node-cli")]
-mod text;
-#[cfg(feature = "cli")]
-mod token;
 
 #[doc(inline)]
 pub use mumbai_gossip_proto::{KeyFileError, protocol, wire};

@@ -2,5 +2,5 @@
 #![forbid(unsafe_code)]
 
 fn main() -> std::process::ExitCode {
-    mumbai_gossip::cli::main(std::env::args_os())
+    mumbai_gossip::agent::main(std::env::args_os())
 }

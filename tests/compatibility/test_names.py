@@ -61,7 +61,8 @@ def test_the_commands_of_the_suite_keep_their_options():
 
 def routes(version):
     """Yields each route with each of its parameters, and each field of a response."""
-    api = json.loads(version.read("rust-node/src/http/openapi.json"))
+    (description,) = version.source.glob("rust-node/src/**/openapi.json")
+    api = json.loads(description.read_text())
     for path, item in api["paths"].items():
         for method in item.keys() - {"parameters"}:
             yield f"{method.upper()} {path}"

@@ -90,7 +90,7 @@ impl Log {
     }
 }
 
-pub(super) fn warn(message: &str) {
+pub(crate) fn warn(message: &str) {
     tracing::warn!("{message}");
 }
 

@@ -1,40 +1,24 @@
-//! The command line.
+//! The command line of a node. The conformance suite embeds it, and the agent builds on it.
 //!
 //! The exit status is 0 for success, 2 for a usage error, and 1 for an error that may be temporary,
 //! such as a port in use, a full disk or a failed name lookup. An error is one line on standard
 //! error.
 
-#[cfg_attr(not(feature = "cli"), path = "no_agent.rs")]
-mod agent;
-mod arguments;
-#[cfg(feature = "cli")]
-mod commands;
 pub mod completions;
 mod decode;
-mod error;
+pub(crate) mod error;
 mod flag_names;
-#[cfg(feature = "cli")]
-mod follow;
-#[cfg(all(unix, feature = "cli"))]
-mod init;
-mod log;
-#[cfg(feature = "cli")]
-mod register;
-mod run;
-mod secret_output;
+pub(crate) mod log;
+pub(crate) mod run;
+pub(crate) mod secret_output;
+pub(crate) mod secrets;
 pub mod sections;
-mod settings;
-#[cfg(feature = "cli")]
-mod shell;
-mod signals;
+pub(crate) mod settings;
+pub(crate) mod shutdown;
 mod systemd;
-#[cfg(feature = "cli")]
-mod table;
-#[cfg(unix)]
-mod tty;
-mod validate;
-#[cfg(feature = "cli")]
-mod watch;
+pub(crate) mod terminal;
+pub(crate) mod text;
+pub(crate) mod validate;
 
 use std::ffi::OsString;
 use std::io::{self, BufWriter, Write};
@@ -44,12 +28,11 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgMatches, Command, FromArgMatches, value_parser};
 use clap_complete::Shell;
 
-use crate::secrets;
-use crate::terminal::report;
 use error::CliError;
 use mumbai_gossip::sealed::new_key;
 use secret_output::print_secret;
 use settings::Settings;
+use terminal::report;
 
 const NAME: &str = "mumbai-gossip";
 const STRAY_ARGUMENT: &str =
@@ -57,7 +40,22 @@ const STRAY_ARGUMENT: &str =
 
 /// Runs the command line. The first argument is the name of the binary.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
-    match dispatch(arguments) {
+    parse_and_execute(command(Vec::new()), arguments, execute)
+}
+
+/// Calls `execute` unless the arguments are invalid or ask for help, and reports an error.
+pub(crate) fn parse_and_execute(
+    command: Command,
+    arguments: impl IntoIterator<Item = OsString>,
+    execute: fn(&ArgMatches, Command) -> Result<(), CliError>,
+) -> ExitCode {
+    let result = match command.clone().try_get_matches_from(arguments) {
+        Ok(matches) => execute(&matches, command),
+        Err(help) if !help.use_stderr() => check_output(help.print()),
+        Err(why) => Err(CliError::usage(describe(why))),
+    };
+
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(CliError { status, line }) => {
             if !line.is_empty() {
@@ -68,7 +66,8 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
 }
 
-fn command() -> Command {
+/// The commands of a node, with `more_commands` in the middle of the help.
+pub(crate) fn command(more_commands: Vec<Command>) -> Command {
     let legacy = Arg::new("legacy")
         .long("legacy")
         .value_name("BOOL")
@@ -101,7 +100,7 @@ fn command() -> Command {
             Command::new("keygen")
                 .about("Print a new encryption key, as a line for `run --key-file`"),
         )
-        .subcommands(agent::commands())
+        .subcommands(more_commands)
         .subcommand(
             Command::new("decode")
                 .about("Read one hexadecimal datagram per line, and print each as JSON")
@@ -110,13 +109,8 @@ fn command() -> Command {
         .subcommand(Command::new("completions").about("Print a shell completion script").arg(shell))
 }
 
-fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliError> {
-    let matches = match command().try_get_matches_from(arguments) {
-        Ok(matches) => matches,
-        Err(help) if !help.use_stderr() => return check_output(help.print()),
-        Err(why) => return Err(CliError::usage(describe(why))),
-    };
-
+/// Runs the command of a node that `matches` names. `command` has parsed the arguments.
+pub(crate) fn execute(matches: &ArgMatches, command: Command) -> Result<(), CliError> {
     let mut output = BufWriter::new(io::stdout().lock());
     let written = match matches.subcommand() {
         Some(("decode", arguments)) => {
@@ -125,23 +119,22 @@ fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliErro
         Some(("keygen", _)) => print_secret(output, &format!("{}\n", new_key())),
         Some(("completions", arguments)) => {
             let shell = arguments.get_one::<Shell>("shell");
-            let script = shell.map(|shell| completions::script(*shell, command()));
+            let script = shell.map(|shell| completions::script(*shell, command));
             write!(output, "{}", script.unwrap_or_default()).and_then(|()| output.flush())
         }
         Some(("run", arguments)) => {
             drop(output);
-            return run::run(settings(arguments)?);
+            return run::run(&settings(arguments)?, run::run_node);
         }
         Some(("validate", arguments)) => {
-            let effective = validate::validate(&settings(arguments)?)?;
-            writeln!(output, "{effective:#}").and_then(|()| output.flush())
+            return validate::validate(&settings(arguments)?, run::refuse_servers);
         }
-        _ => agent::run_command(&matches, output)?,
+        _ => return Err(CliError::usage("missing command; see --help")),
     };
     check_output(written)
 }
 
-fn check_output(written: io::Result<()>) -> Result<(), CliError> {
+pub(crate) fn check_output(written: io::Result<()>) -> Result<(), CliError> {
     match written {
         // The reader of the output may stop early, as `head` does.
         Err(why) if why.kind() != io::ErrorKind::BrokenPipe => Err(CliError::failure(why)),
@@ -149,7 +142,7 @@ fn check_output(written: io::Result<()>) -> Result<(), CliError> {
     }
 }
 
-fn settings(arguments: &ArgMatches) -> Result<Settings, CliError> {
+pub(crate) fn settings(arguments: &ArgMatches) -> Result<Settings, CliError> {
     let flags = Settings::from_arg_matches(arguments).map_err(CliError::usage)?;
     flags.with_parameters(arguments).with_file()
 }
@@ -185,36 +178,4 @@ fn one_line(message: &str) -> String {
     let first: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
     let line = first.join(" ");
     format!("{}{tip}; see --help", line.trim_start_matches("error: "))
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn the_arguments_are_sound() {
-        super::command().debug_assert();
-    }
-
-    #[cfg(feature = "cli")]
-    #[test]
-    fn the_help_lists_related_commands_together() {
-        let help = super::command().render_help().to_string();
-        let list = help.lines().skip_while(|line| *line != "Commands:").skip(1);
-        let names = list.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
-        let names: Vec<_> = names.filter(|name| !name.is_empty()).collect();
-
-        let expected = "run validate keygen token members get set delete watch \
-                        services register follow retire decode completions";
-        assert!(names.join(" ").starts_with(expected), "{names:?}");
-    }
-
-    #[test]
-    fn every_command_and_argument_has_help_text() {
-        for command in super::command().get_subcommands() {
-            let name = command.get_name();
-            assert!(command.get_about().is_some(), "{name}");
-            for argument in command.get_arguments() {
-                assert!(argument.get_help().is_some(), "{name} {}", argument.get_id());
-            }
-        }
-    }
 }

@@ -1,29 +1,32 @@
-//! `run`: runs a node, and optionally its HTTP and DNS servers.
+//! `run`: runs a node until a signal tells it to leave (MGP1-LIV-020).
 
 use std::collections::BTreeSet;
 use std::future::pending;
 use std::io::{self, Write};
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
 
-use super::agent::Listeners;
-use super::error::CliError;
+use super::error::{CliError, stop_result};
 use super::log::{Log, warn};
 use super::settings::{Settings, with_flags};
-use super::{flag_names, signals, systemd};
+use super::{flag_names, shutdown, systemd};
 use mumbai_gossip::protocol::ConfigError;
 use mumbai_gossip::sealed::Plain;
 use mumbai_gossip::wire::Reason;
 use mumbai_gossip::{Config, Node, NodeBuilder, NodeError, StartError, StateError, WriteError};
 
-/// Runs a node until a signal tells it to leave (MGP1-LIV-020).
-pub(super) fn run(settings: Settings) -> Result<(), CliError> {
+/// Calls `run_node` with a runtime, the log, the address to listen on, and the node's configuration.
+pub(crate) fn run(
+    settings: &Settings,
+    run_node: impl AsyncFnOnce(&Settings, SocketAddr, Config) -> Result<(), CliError>,
+) -> Result<(), CliError> {
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.map_err(CliError::failure)?;
-    let (listen, config, log) = prepare(&settings)?;
+    let (listen, config, log) = prepare(settings)?;
 
-    let result = runtime.block_on(run_node(&settings, listen, config));
+    let result = runtime.block_on(run_node(settings, listen, config));
     drop(runtime);
     log.flush();
     result
@@ -61,28 +64,65 @@ pub(super) fn check_key_count(settings: &Settings, max_entries: u64) -> Result<(
     Ok(())
 }
 
-async fn run_node(settings: &Settings, listen: SocketAddr, config: Config) -> Result<(), CliError> {
-    // Bind first, so that a port in use is reported before the node joins the cluster.
-    let listeners = Listeners::bind(settings, &config).await?;
-    let shutdown = signals::shutdown().map_err(CliError::failure)?;
+/// Runs a node that has no servers.
+pub(super) async fn run_node(
+    settings: &Settings,
+    listen: SocketAddr,
+    config: Config,
+) -> Result<(), CliError> {
+    refuse_servers(settings)?;
+    let mut running = Running::start(settings, listen, config).await?;
+    running.until_signal("").await?;
+    stop_result(running.node.stop().await)
+}
 
-    let id = config.node_id.clone();
-    let encryption = describe_encryption(&config);
-    let node = Arc::new(start(settings, listen, config).await?);
-    let (agent, addresses) = listeners.serve(&node, &id, settings).await?;
-    tracing::info!("{encryption}");
-    // The node keeps running if standard output is closed.
-    let _ =
-        write!(io::stdout(), "mumbai-gossip {id} listening on {}\n{addresses}", node.local_addr());
+pub(super) fn refuse_servers(settings: &Settings) -> Result<(), CliError> {
+    if settings.has_servers() {
+        return Err(CliError::usage(
+            "this build has no agent; for --http, --dns and client commands, use the `mumbai-gossip` binary",
+        ));
+    }
+    Ok(())
+}
 
-    tokio::select! {
-        signal = shutdown => tracing::info!("received {signal}; leaving the cluster"),
-        () = node.stopped() => return Err(CliError::failure("the node stopped after an error")),
-        () = async { systemd::report_start(&node).await; pending().await } => {}
+/// A node that has started and has written the entries of its settings.
+pub(crate) struct Running {
+    pub(crate) node: Arc<Node>,
+    pub(crate) id: String,
+    encryption: &'static str,
+    shutdown: Pin<Box<dyn Future<Output = &'static str>>>,
+}
+
+impl Running {
+    pub(crate) async fn start(
+        settings: &Settings,
+        listen: SocketAddr,
+        config: Config,
+    ) -> Result<Self, CliError> {
+        let shutdown = Box::pin(shutdown::requested().map_err(CliError::failure)?);
+        let id = config.node_id.clone();
+        let encryption = describe_encryption(&config);
+        let node = Arc::new(start(settings, listen, config).await?);
+        Ok(Self { node, id, encryption, shutdown })
     }
 
-    systemd::report_stop();
-    agent.stop(&node).await
+    /// Prints the node's address and then `more_lines`, and waits until the node is asked to leave.
+    pub(crate) async fn until_signal(&mut self, more_lines: &str) -> Result<(), CliError> {
+        let Self { node, id, encryption, shutdown } = self;
+        tracing::info!("{encryption}");
+        let address = node.local_addr();
+        // The node keeps running if standard output is closed.
+        let _ = write!(io::stdout(), "mumbai-gossip {id} listening on {address}\n{more_lines}");
+
+        tokio::select! {
+            signal = shutdown => tracing::info!("received {signal}; leaving the cluster"),
+            () = node.stopped() => return Err(CliError::failure("the node stopped after an error")),
+            () = async { systemd::report_start(node).await; pending().await } => {}
+        }
+
+        systemd::report_stop();
+        Ok(())
+    }
 }
 
 pub(super) fn describe_encryption(config: &Config) -> &'static str {

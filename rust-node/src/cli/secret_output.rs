@@ -2,12 +2,12 @@
 
 use std::io::{self, Write};
 
-use crate::terminal::report;
+use crate::cli::terminal::report;
 
 /// Prints a secret to `output`, which is standard output. If that is a new file, only its owner may
 /// read it afterward. A file that already has contents keeps its mode, because a rotation appends
 /// to a file that a service must still be able to read.
-pub(super) fn print_secret(mut output: impl Write, secret: &str) -> io::Result<()> {
+pub(crate) fn print_secret(mut output: impl Write, secret: &str) -> io::Result<()> {
     if let Err(why) = restrict_new_file() {
         // The file may belong to another user, or be on a file system without modes.
         report(&format!("cannot make the output file private: {why}; check who can read it"));

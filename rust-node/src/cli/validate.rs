@@ -1,11 +1,10 @@
 //! `validate`: takes the steps of `run`, but opens no port and changes no file.
 
+use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use serde_json::Value;
-
-use super::agent;
+use super::check_output;
 use super::error::CliError;
 use super::log::warn;
 use super::run::{
@@ -13,21 +12,27 @@ use super::run::{
 };
 use super::settings::Settings;
 use crate::key_file;
-use crate::runtime::{Attempt, check_seed_names};
+use crate::runtime::check_seed_names;
+use crate::runtime::error::Attempt;
 use mumbai_gossip::Config;
 use mumbai_gossip::protocol::{Machine, Now};
 use mumbai_gossip::sealed::Keyring;
 
-/// Returns the effective settings, or the error with which `run` would refuse them.
-pub(super) fn validate(settings: &Settings) -> Result<Value, CliError> {
+/// Prints the effective settings, or returns the error with which `run` would refuse them.
+pub(crate) fn validate(
+    settings: &Settings,
+    check_servers: fn(&Settings) -> Result<(), CliError>,
+) -> Result<(), CliError> {
     let (listen, config, log) = prepare(settings)?;
-    let result = check(settings, listen, &config);
+    let result = check_servers(settings).and_then(|()| check(settings, listen, &config));
     log.flush();
-    result.map(|()| settings.effective(&config.node_id))
+    result?;
+
+    let effective = format!("{:#}\n", settings.effective(&config.node_id));
+    check_output(io::stdout().write_all(effective.as_bytes()))
 }
 
 fn check(settings: &Settings, listen: SocketAddr, config: &Config) -> Result<(), CliError> {
-    agent::check(settings)?;
     let builder = builder(settings, listen, config.clone());
     let (config, seed_names) = builder.checked_config().map_err(start_error)?;
 

@@ -2,11 +2,11 @@
 
 mod builder;
 mod calls;
-mod error;
+pub(crate) mod error;
 mod host;
 mod inbox;
 mod log;
-mod node;
+pub(crate) mod node;
 mod own_address;
 mod rate_limit;
 mod seeds;
@@ -17,10 +17,6 @@ mod traffic;
 mod waits;
 mod workers;
 
-#[cfg(feature = "node-cli")]
-pub(crate) use error::{Attempt, explain as explain_refusal};
-#[cfg(feature = "cli")]
-pub(crate) use node::delete;
 pub(crate) use rate_limit::Interval;
 #[cfg(feature = "node-cli")]
 pub(crate) use seeds::{check_seed_names, is_host_name};

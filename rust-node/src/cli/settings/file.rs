@@ -5,8 +5,8 @@ use toml_parser::Source;
 use toml_parser::lexer::TokenKind;
 
 use super::Settings;
-use crate::secrets::HIDDEN;
-use crate::text::check_integers;
+use crate::cli::secrets::HIDDEN;
+use crate::cli::text::check_integers;
 use mumbai_gossip::protocol::Parameters;
 
 /// The most levels of tables and lists in a value. No node stores a value that is half as deep.

@@ -4,8 +4,6 @@ mod ambiguous_name;
 mod effective;
 mod file;
 mod misplaced;
-#[cfg(feature = "cli")]
-mod servers;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
@@ -19,8 +17,8 @@ use tracing::level_filters::LevelFilter;
 use self::misplaced::find_misplaced;
 use super::error::CliError;
 use super::log::Format;
+use crate::cli::text::json_or_text;
 use crate::runtime::is_host_name;
-use crate::text::json_or_text;
 use mumbai_gossip::protocol::{Config, ParameterError, Parameters};
 use mumbai_gossip::sealed::Keyring;
 use mumbai_gossip::wire::CanonicalJson;
@@ -32,7 +30,7 @@ const AGENT_LEASE: Duration = Duration::from_secs(15);
 /// The settings of `run`. Each flag is a key of the file too, in `snake_case`.
 #[derive(Debug, Default, Args, Deserialize)]
 #[serde(default)]
-pub(super) struct Settings {
+pub(crate) struct Settings {
     /// Node id: 1 to 64 characters from A-Z a-z 0-9 . _ : - or @hostname for this host's name
     #[arg(long, env = "MUMBAI_GOSSIP_ID", hide_env_values = true)]
     id: Option<String>,
@@ -78,24 +76,24 @@ pub(super) struct Settings {
     plain: Option<String>,
     /// Serve the HTTP API on this port of 127.0.0.1, or on HOST:PORT
     #[arg(long, value_name = "ADDRESS")]
-    http: Option<String>,
+    pub(crate) http: Option<String>,
     /// File with the token that HTTP clients must send (see `token`); required unless --http is a
     /// loopback address; reloaded when it changes; during a rotation, write `NEW also-accept=OLD`
     /// [default: the value of MUMBAI_GOSSIP_HTTP_TOKEN]
     #[arg(long, value_name = "FILE")]
-    http_token_file: Option<String>,
+    pub(crate) http_token_file: Option<String>,
     /// File with a second token that can only read, for monitoring and `follow`
     /// [default: the value of MUMBAI_GOSSIP_HTTP_READ_TOKEN]
     #[arg(long, value_name = "FILE")]
-    http_read_token_file: Option<String>,
+    pub(crate) http_read_token_file: Option<String>,
     /// Accept only tokens in the format of `token`, so that a weak password or an error message
     /// never becomes a token [default: true]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
-    http_strict_tokens: Option<bool>,
+    pub(crate) http_strict_tokens: Option<bool>,
     /// Seconds to keep serving HTTP after SIGTERM, while `/ready` turns load balancers away
     /// [default: wait up to 1 second for services to deregister]
     #[arg(long, value_name = "SECONDS")]
-    http_drain: Option<u16>,
+    pub(crate) http_drain: Option<u16>,
     /// Milliseconds for which peers keep this node's registrations visible after losing it. A clean
     /// stop still deletes the keys given with --register
     /// [default: 15000 with --http, otherwise 0]
@@ -103,7 +101,7 @@ pub(super) struct Settings {
     lease_ms: Option<u64>,
     /// Serve DNS for names such as `api.gossip` on this port of 127.0.0.1
     #[arg(long, value_name = "PORT")]
-    dns: Option<String>,
+    pub(crate) dns: Option<String>,
     /// Seconds to keep the last known services after losing most peers at once; 0 turns this off
     /// [default: 3600]
     #[arg(long, value_name = "SECONDS")]
@@ -192,7 +190,7 @@ impl Settings {
             return Ok(self);
         };
 
-        let text = crate::text::read(&path).map_err(CliError::usage)?;
+        let text = crate::cli::text::read(&path).map_err(CliError::usage)?;
         let file =
             Self::from_toml(&text).map_err(|why| CliError::usage(format!("{path}: {why}")))?;
         let settings = self.over(file);
@@ -255,19 +253,15 @@ impl Settings {
         self.allow_unencrypted.unwrap_or(false)
     }
 
-    pub(super) fn http_drain(&self) -> Option<Duration> {
-        self.http_drain.map(|seconds| Duration::from_secs(seconds.into()))
-    }
-
-    pub(super) fn isolation_timeout(&self) -> Duration {
+    pub(crate) fn isolation_timeout(&self) -> Duration {
         Duration::from_secs(self.isolation_timeout.unwrap_or(3_600).into())
     }
 
-    pub(super) fn has_servers(&self) -> bool {
+    pub(crate) fn has_servers(&self) -> bool {
         self.http.is_some() || self.dns.is_some()
     }
 
-    pub(super) fn lease(&self) -> Duration {
+    pub(crate) fn lease(&self) -> Duration {
         let default = if self.http.is_some() { AGENT_LEASE } else { Duration::ZERO };
         self.lease_ms.map_or(default, Duration::from_millis)
     }
@@ -369,7 +363,7 @@ fn advertised(text: &str) -> Result<SocketAddr, CliError> {
 }
 
 /// The address of `HOST:PORT`.
-fn resolve_with_port(text: &str) -> Result<SocketAddr, CliError> {
+pub(crate) fn resolve_with_port(text: &str) -> Result<SocketAddr, CliError> {
     let parts = text.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
     let invalid = || CliError::usage(format!("`{text}` is not a valid address; write HOST:PORT"));
     let (host, port) = parts.ok_or_else(invalid)?;
