@@ -3,7 +3,6 @@
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 
-use super::store::beats;
 use super::time::Mono;
 use crate::prelude::*;
 use crate::wire::Entry;
@@ -54,7 +53,7 @@ impl Flushes {
     /// starve a flush.
     pub(super) fn on_shown(&mut self, entry: &Arc<Entry>) {
         self.waiting.retain(|_, flush| {
-            if flush.awaited.get(&entry.key).is_some_and(|awaited| !beats(awaited, entry)) {
+            if flush.awaited.get(&entry.key).is_some_and(|awaited| !awaited.beats(entry)) {
                 flush.awaited.remove(&entry.key);
             }
             !flush.awaited.is_empty()

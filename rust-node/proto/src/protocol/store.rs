@@ -7,13 +7,12 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
-use core::cmp::Ordering;
 use core::ops::RangeInclusive;
 
 use sha2::{Digest, Sha256};
 
 use super::archive::Archive;
-use super::clock_repair::BlindWrites;
+use super::blind_writes::BlindWrites;
 use super::confirmation::{
     Confirmer, Doubt, Epoch, FirstRequests, Holders, OwnWrite, Rank, Unconfirmed, WitnessId,
 };
@@ -257,7 +256,7 @@ impl Store {
         let path = self.path(&entry.key);
         if let Some(archived) = self.archive.get(&path)
             && !self.is_misdated(archived, wall)
-            && beats(archived, entry)
+            && archived.beats(entry)
         {
             return Ok(Merged::Outdated);
         }
@@ -280,13 +279,13 @@ impl Store {
 
     /// Whether a received entry replaces the entry that is held for its key.
     fn wins(&self, entry: &Arc<Entry>, held: &Arc<Entry>, wall: Wall) -> bool {
-        self.is_future(Wall(held.timestamp), wall) || beats(entry, held)
+        self.is_future(Wall(held.timestamp), wall) || entry.beats(held)
     }
 
     /// Lets an expired tombstone delete an older value (MGP1-ARC-003).
     fn apply_expired(&mut self, expired: &Arc<Entry>, events: &mut Vec<Event>) {
         let value = self.get(&expired.key).filter(|held| !held.deleted && !held.registered);
-        if expired.deleted && value.is_some_and(|value| beats(expired, value)) {
+        if expired.deleted && value.is_some_and(|value| expired.beats(value)) {
             let path = self.path(&expired.key);
             self.remove(path, events);
             self.archive.add(path, Arc::clone(expired));
@@ -639,17 +638,6 @@ impl Store {
 
     pub(super) fn entries_below(&self, prefix: &str) -> impl Iterator<Item = Arc<Entry>> + use<'_> {
         self.below(prefix).map(|(_, held)| Arc::clone(&held.entry))
-    }
-}
-
-/// Whether an entry wins against another entry of its key (MGP1-STO-006). Timestamps come from the
-/// writers' clocks, so of two concurrent writes, the one from the faster clock has the advantage.
-pub(super) fn beats(entry: &Arc<Entry>, other: &Arc<Entry>) -> bool {
-    match entry.timestamp.cmp(&other.timestamp) {
-        Ordering::Less => false,
-        Ordering::Greater => true,
-        // Most received entries equal the stored one, so skip the digest for them.
-        Ordering::Equal => entry != other && entry.digest() > other.digest(),
     }
 }
 

@@ -1,5 +1,7 @@
 //! Entries of the store (chapter 6).
 
+use core::cmp::Ordering;
+
 use sha2::{Digest, Sha256};
 
 use super::canonical_json::CanonicalJson;
@@ -98,6 +100,19 @@ impl Entry {
 
         let texts = ESCAPE * self.key.len() + self.source_node.len() + self.value.as_str().len();
         FIXED_PART + texts > MAX_ENTRY && self.canonical().len() > MAX_ENTRY
+    }
+
+    /// Whether this entry wins against another entry of its key (MGP1-STO-006). Timestamps come
+    /// from the writers' clocks, so of two concurrent writes, the one from the faster clock has the
+    /// advantage.
+    #[doc(hidden)]
+    pub fn beats(&self, other: &Self) -> bool {
+        match self.timestamp.cmp(&other.timestamp) {
+            Ordering::Less => false,
+            Ordering::Greater => true,
+            // Most received entries equal the stored one, so skip the digest for them.
+            Ordering::Equal => self != other && self.digest() > other.digest(),
+        }
     }
 
     /// Returns the first 8 bytes of the SHA-256 hash of the [canonical form](Self::canonical).
