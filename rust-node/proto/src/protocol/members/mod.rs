@@ -1,4 +1,4 @@
-//! The member list, failure detection, and the addresses of removed members (chapter 5).
+//! The member list and failure detection (chapter 5).
 //!
 //! ```text
 //! ALIVE <--> SUSPECT ---> DEAD ---> removed, with its address remembered
@@ -17,6 +17,8 @@
 //! each of its messages lists it again.
 
 mod clocks;
+mod departures;
+mod remembered;
 mod reports;
 mod seniority;
 mod targets;
@@ -30,6 +32,7 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, IteratorRandom};
 
 pub use self::clocks::WrongClock;
+use self::remembered::Remembered;
 use self::reports::Reports;
 use self::targets::Targets;
 use super::parameters::{Parameters, count};
@@ -227,15 +230,6 @@ impl Member {
     }
 }
 
-/// What is left of a removed member.
-#[derive(Debug, Clone, Copy)]
-struct Remembered {
-    since: Mono,
-    has_left: bool,
-    /// How long it had been running at its removal. Unknown for a member of a previous run.
-    uptime: Option<Millis>,
-}
-
 /// A node's members. The node itself is not among them.
 #[derive(Debug)]
 pub(super) struct Members {
@@ -246,7 +240,7 @@ pub(super) struct Members {
     /// The version 1 members that are not DEAD.
     live: Vec<SocketAddr>,
     targets: Targets,
-    remembered: BTreeMap<SocketAddr, Remembered>,
+    remembered: Remembered,
     /// The members whose clocks differed by more than `maxFutureSkew` at their last answers.
     with_other_clock: BTreeSet<SocketAddr>,
     reports: Reports,
@@ -261,7 +255,7 @@ impl Members {
             members: BTreeMap::new(),
             live: Vec::new(),
             targets: Targets::default(),
-            remembered: BTreeMap::new(),
+            remembered: Remembered::new(&config.parameters),
             with_other_clock: BTreeSet::new(),
             reports: Reports::default(),
         }
@@ -325,38 +319,12 @@ impl Members {
         self.members.len() > self.live.len() && self.members.values().any(is_recent)
     }
 
-    pub(super) fn has_departed(&self, address: SocketAddr) -> bool {
-        self.members.get(&address).is_some_and(|member| member.has_departed)
-    }
-
     /// Whether this run of a peer is live, and has shown no sign of leaving or restarting.
     pub(super) fn is_staying(&self, address: SocketAddr, updated: Wall) -> bool {
         let is_current = |member: &Member| {
             member.is_live() && member.is_verified() && member.identity.updated == updated
         };
         self.members.get(&address).is_some_and(is_current)
-    }
-
-    /// Whether any live member is staying in the cluster.
-    pub(super) fn has_staying_live_member(&self) -> bool {
-        self.members.values().any(|member| member.is_live() && !member.has_departed)
-    }
-
-    /// Whether any member may answer again. A DEAD member that has not announced its departure
-    /// may only be partitioned.
-    pub(super) fn may_hear_from_any(&self) -> bool {
-        self.members.values().any(|member| !member.legacy && !member.has_departed)
-    }
-
-    /// Whether any member or removed member may still be running.
-    pub(super) fn may_have_peers(&self) -> bool {
-        self.members.values().any(|member| !member.legacy && !member.has_left())
-            || self.remembered.values().any(|member| !member.has_left)
-    }
-
-    /// Whether this node has members, and all of them have announced their departure.
-    pub(super) fn have_all_departed(&self) -> bool {
-        !self.may_hear_from_any() && self.members.values().any(|member| member.has_departed)
     }
 
     /// The latest time that the wall clock of any live member shows.
@@ -511,7 +479,7 @@ impl Members {
             member.entries_after_answer = old.entries_after_answer;
             member.left_run = old.left_run;
         }
-        self.remembered.remove(&address);
+        self.remembered.forget(address);
         self.members.insert(address, member);
         true
     }
@@ -549,16 +517,6 @@ impl Members {
             && member.is_verified()
         {
             member.verification = Verification::Pending { since: now };
-        }
-    }
-
-    /// Records an authentic leave message, unless it is from a previous run of the member.
-    pub(super) fn set_departed(&mut self, message: &Message) {
-        if let Some(member) = self.members.get_mut(&message.address)
-            && member.identity.updated.0 <= message.updated
-        {
-            member.has_departed = true;
-            member.left_run = Some(Wall(message.updated));
         }
     }
 
@@ -610,8 +568,7 @@ impl Members {
             self.remove(address, now, events);
         }
 
-        let retention = self.parameters.remembered_retention();
-        self.remembered.retain(|_, member| now.since(member.since) < retention);
+        self.remembered.expire(now);
         self.reports.expire(now);
         to_probe
     }
@@ -657,19 +614,17 @@ impl Members {
 
     /// A random address that is DEAD or remembered (MGP1-LIV-017).
     pub(super) fn random_lost(&self, random: &mut StdRng) -> Option<SocketAddr> {
-        self.remembered.keys().chain(self.dead()).copied().choose(random)
+        self.remembered.addresses().chain(self.dead()).copied().choose(random)
     }
 
     /// The addresses of all live members, followed by the DEAD and remembered ones.
     pub(super) fn known(&self) -> Vec<SocketAddr> {
-        self.live.iter().chain(self.dead()).chain(self.remembered.keys()).copied().collect()
+        self.live.iter().chain(self.dead()).chain(self.remembered.addresses()).copied().collect()
     }
 
     /// Remembers the members of a previous run as if they had just been removed.
     pub(super) fn remember(&mut self, addresses: &[SocketAddr], now: Mono) {
-        let addresses = addresses.iter().take(count(self.parameters.max_members));
-        let member = Remembered { since: now, has_left: false, uptime: None };
-        self.remembered.extend(addresses.map(|address| (*address, member)));
+        self.remembered.restore(addresses, now);
     }
 
     /// The heartbeats of the ALIVE members, except those that are at least as fresh in `theirs`.
@@ -701,19 +656,9 @@ impl Members {
         };
         events.push(Event::member(&member.identity.id, address, Some(member.state), None));
         self.with_other_clock.remove(&address);
-        if member.legacy {
-            return;
+        if !member.legacy {
+            self.remembered.add(address, &member, now);
         }
-
-        if self.remembered.len() >= count(self.parameters.max_members)
-            && let Some((&oldest, _)) =
-                self.remembered.iter().min_by_key(|(_, member)| member.since)
-        {
-            self.remembered.remove(&oldest);
-        }
-        let uptime = Some(member.age(now));
-        self.remembered
-            .insert(address, Remembered { since: now, has_left: member.has_left(), uptime });
     }
 
     fn is_full(&self) -> bool {

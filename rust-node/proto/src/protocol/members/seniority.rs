@@ -32,9 +32,7 @@ impl Members {
 
         let staying =
             self.members.iter().filter(|(_, member)| !member.legacy && !member.has_left());
-        let removed = self.remembered.values().filter(|member| !member.has_left);
-        let removed_ages =
-            removed.filter_map(|member| Some(member.uptime? + now.since(member.since)));
+        let removed_ages = self.remembered.ages(now);
         let oldest =
             staying.clone().map(|(_, member)| member.age(now)).chain(removed_ages).max()?;
 
