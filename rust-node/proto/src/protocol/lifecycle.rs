@@ -11,6 +11,7 @@ use core::net::SocketAddr;
 
 use super::Parameters;
 use super::handoff::Handoff;
+use super::stop::Stop;
 use super::sync::{Activity, longest_exchange};
 use super::time::{Clocks, Millis, Mono, Wall};
 
@@ -276,7 +277,11 @@ pub(super) struct LongAbsence {
 pub(super) enum Shutdown {
     Running,
     /// The node broadcasts its last writes until peers acknowledge them (MGP1-REC-010).
-    HandingOff(Handoff),
+    HandingOff {
+        handoff: Handoff,
+        /// Set if the node decides by itself when to leave.
+        stop: Option<Stop>,
+    },
     /// The node has sent its leave message, and sends nothing more (MGP1-LIV-019).
     Left {
         interrupted_handoff: bool,
@@ -287,7 +292,22 @@ impl Shutdown {
     /// The handoff, from its beginning until the node leaves.
     pub(super) fn handoff(&mut self) -> Option<&mut Handoff> {
         match self {
-            Self::HandingOff(handoff) => Some(handoff),
+            Self::HandingOff { handoff, .. } => Some(handoff),
+            Self::Running | Self::Left { .. } => None,
+        }
+    }
+
+    /// The stop, from its request until the node leaves.
+    pub(super) fn stop(&self) -> Option<&Stop> {
+        match self {
+            Self::HandingOff { stop, .. } => stop.as_ref(),
+            Self::Running | Self::Left { .. } => None,
+        }
+    }
+
+    pub(super) fn stop_mut(&mut self) -> Option<&mut Stop> {
+        match self {
+            Self::HandingOff { stop, .. } => stop.as_mut(),
             Self::Running | Self::Left { .. } => None,
         }
     }
@@ -296,7 +316,7 @@ impl Shutdown {
     pub(super) fn has_unfinished_handoff(&self) -> bool {
         match self {
             Self::Running => false,
-            Self::HandingOff(handoff) => !handoff.is_finished(),
+            Self::HandingOff { handoff, .. } => !handoff.is_finished(),
             Self::Left { interrupted_handoff } => *interrupted_handoff,
         }
     }
@@ -304,7 +324,7 @@ impl Shutdown {
     /// The earliest time of the handoff's next round.
     pub(super) fn next_round(&self) -> Option<Mono> {
         match self {
-            Self::HandingOff(handoff) => handoff.next_round(),
+            Self::HandingOff { handoff, .. } => handoff.next_round(),
             Self::Running | Self::Left { .. } => None,
         }
     }
@@ -355,7 +375,7 @@ mod tests {
         let mut handoff = Handoff::new(Millis(500), Mono(0));
         handoff.cover(&writes);
 
-        let mut shutdown = Shutdown::HandingOff(handoff);
+        let mut shutdown = Shutdown::HandingOff { handoff, stop: None };
         assert_eq!(shutdown.next_round(), Some(Mono(0)));
 
         shutdown.leave();
