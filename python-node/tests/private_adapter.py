@@ -7,6 +7,7 @@ import support  # noqa: F401
 from adapter import Adapter, RequestError, describe_effects, main
 from mumbai_gossip._protocol.config import Config
 from mumbai_gossip._protocol.flushes import Flush
+from mumbai_gossip._protocol.load_wait import Read, WaitUntil
 from mumbai_gossip._protocol.machine import Machine
 from mumbai_gossip._time import Now
 from mumbai_gossip._wire.json_text import Object
@@ -49,12 +50,14 @@ def _receive(adapter: Adapter, request: Object) -> Object:
     return adapter.effects(machine) if machine.has_left else adapter.datagram(request)
 
 
-def _call(adapter: Adapter, request: Object) -> Object:
+def _call(adapter: Adapter, request: Object) -> Object:  # noqa: PLR0912
     machine = adapter.machine(request)
     now = Now(**request["now"])
     match request["call"]:
         case "status":
             return _status(machine)
+        case "read":
+            return _read(machine, now, request.get("key"))
         case "checkClock":
             return _check_clock(machine, now, request.get("deletes"))
         case "stop":
@@ -84,7 +87,7 @@ def _status(machine: Machine) -> Object:
     return {
         "synchronized": machine.is_synchronized,
         "loaded": machine.is_loaded,
-        "readsWaitUntil": machine.reads_wait_until,
+        "readsWaitUntil": machine._node.load_wait._until,
         "flushed": machine in _FLUSHES and _FLUSHES[machine].is_done,
         "acceptsWrites": machine.accepts_writes,
         "left": machine.has_left,
@@ -92,6 +95,13 @@ def _status(machine: Machine) -> Object:
         "lostWrites": machine.lost_writes(),
         "acceptedByKey": machine.accepted_by_key,
     }
+
+
+def _read(machine: Machine, now: Now, key: str | None) -> Object:
+    plan = machine.plan_read(key, now)
+    if isinstance(plan, WaitUntil):
+        return {"read": "wait", "until": plan.until}
+    return {"read": "fail" if plan is Read.FAIL else "answer"}
 
 
 def _check_clock(machine: Machine, now: Now, deletes: str | None) -> Object:
