@@ -19,6 +19,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
+import receive_buffers
 from cluster import TIME_LIMIT, Cluster
 from kinds import KINDS, Failure, Kind, find
 
@@ -26,6 +27,7 @@ LAG_LIMIT = 3
 """Seconds for which the writes of a run may take to arrive. A longer lag counts as infinite."""
 SUSTAINED_LAG = 100
 """Milliseconds within which 99% of the writes must arrive for a rate to count as sustained."""
+FIRST_PORT = 20_000
 SERVICE = ["Delivered", "Median lag", "99th percentile"]
 
 
@@ -141,12 +143,18 @@ class Writer:
 def warmed_up(kind: Kind, options: Namespace) -> Iterator[Writer]:
     """Starts a cluster, and warms it up at the first rate."""
     # All kinds get the same node ids, because ids and keys count as traffic.
-    with tempfile.NamedTemporaryFile("w") as key_file, Cluster(Kind("node", kind.command), 20_000) as cluster:
+    with tempfile.NamedTemporaryFile("w") as key_file, Cluster(Kind("node", kind.command), FIRST_PORT) as cluster:
         print(secrets.token_hex(32), file=key_file, flush=True)
         environment = [f"BENCHMARK_KEY_FILE={key_file.name}"] if options.encrypt else []
+        if options.rmem_max:
+            environment += receive_buffers.environment(options.rmem_max)
+
         if options.peers:
             cluster.start(options.nodes - 1, environment, find(options.peers, optimised=not options.quick))
         cluster.start(options.nodes - len(cluster.nodes), environment)
+        if options.rmem_max:
+            receive_buffers.check(range(FIRST_PORT, FIRST_PORT + options.nodes), options.rmem_max)
+
         writer = Writer(cluster, options.rate, options.keys, options.value_size)
         for _ in range(options.jvm_warm_up if KINDS[kind.name].program == "java" else 1):
             writer.write(1)

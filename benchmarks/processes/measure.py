@@ -26,6 +26,7 @@ from typing import NamedTuple, NoReturn
 
 import kinds
 import load
+import receive_buffers
 from cluster import TIME_LIMIT, Cluster
 from full_store import full_store
 from kinds import Failure, Kind
@@ -286,6 +287,7 @@ def measure(name: str, measured: list[Kind], options: Namespace) -> list[str]:
             setattr(options, option, defaults[options.quick])
     settings = ", ".join(f"{flag(option)} {getattr(options, option):,}" for option in figure.options)
     settings += (", encrypted" if options.encrypt else "") + (f", peers {options.peers}" if options.peers else "")
+    settings += f", rmem_max {options.rmem_max or receive_buffers.host_limit():,}"
     print(f"\n{figure.measure.__doc__} ({settings}):\n")
     if isinstance(figure, Series):
         return figure.measure(measured, options)
@@ -323,10 +325,11 @@ def arguments() -> Namespace:
             command.add_argument(f"--{flag(option)}", type=int, help=f"{MEANINGS[option]}; default: {default}")
         if isinstance(figure, Series):
             command.add_argument("--encrypt", action="store_true", help="give the nodes an encryption key")
+            command.add_argument("--rmem-max", type=int, metavar="BYTES", help="imitate a lower net.core.rmem_max")
             command.add_argument("--peers", choices=("rust", "rust-200ms"), help="measure one node among peers of this kind")
         if name == "load":
             command.add_argument("--plot", metavar="FILE", help="plot CPU time against lag; needs matplotlib")
-    parser.set_defaults(plot=None, encrypt=False, peers=None)
+    parser.set_defaults(plot=None, encrypt=False, peers=None, rmem_max=None)
     commands.add_parser("all", parents=[shared], help="all of these")
     options = parser.parse_args()
     figures = FIGURES if options.figure == "all" else [options.figure]
@@ -347,6 +350,8 @@ def arguments() -> Namespace:
         parser.error("--plot needs matplotlib; install it for this Python interpreter")
     if options.plot and not Path(options.plot).parent.is_dir():
         parser.error(f"cannot write {options.plot}, because its directory does not exist")
+    if options.rmem_max is not None and not 0 < options.rmem_max <= receive_buffers.host_limit():
+        parser.error(f"--rmem-max must be from 1 to this host's net.core.rmem_max, {receive_buffers.host_limit()}")
     for option in MEANINGS:
         least = 2 if option == "nodes" else 1
         if (value := getattr(options, option, None)) is not None and value < least:
@@ -363,6 +368,8 @@ def main() -> None:
             programs = dict.fromkeys(kinds.KINDS[name].program for name in [*options.kinds, options.peers] if name)
             for program in programs:
                 kinds.build(program, optimised=not options.quick)
+            if options.rmem_max:
+                receive_buffers.build()
             machine = f"{os.cpu_count()} cores of {cpu_model()}, load {os.getloadavg()[0]:.2f}, Linux {platform.release()}"
             print(", ".join([machine, *map(kinds.version, programs)]), flush=True)
             enter_namespace()
