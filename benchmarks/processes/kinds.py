@@ -50,6 +50,9 @@ LOAD_NAMES = tuple(KINDS)
 TUNED_FOR_RATE = f"BROADCAST_INTERVAL=10 {TUNED} RETRANSMIT=2 HANDOFF=65536"
 # memberlist sends one packet per peer and round, so only large packets let it reach a high rate.
 KINDS["memberlist-60kB"] = Recipe("memberlist", "memberlist, 60 kB", f"{TUNED_FOR_RATE} PACKET_SIZE=60000")
+# Among ten nodes, RETRANSMIT=3 means six transmissions. With four, a node would miss about (5/9)^9 = 0.5% of the writes.
+TUNED_FOR_TEN = "BROADCAST_INTERVAL=10 GOSSIP_NODES=6 COMPRESS=0 RETRANSMIT=3 HANDOFF=65536 PACKET_SIZE=60000"
+KINDS["memberlist-60kB-ten"] = Recipe("memberlist", "memberlist, 60 kB, for ten", TUNED_FOR_TEN)
 KINDS["chitchat-70ms"] = Recipe("chitchat", "chitchat, 70 ms", "BROADCAST_INTERVAL=70")
 NAMES = tuple(KINDS)
 CRATES = {"rust": "benchmark-node", "chitchat": "chitchat-node"}
@@ -79,6 +82,7 @@ def find(name: str, *, optimised: bool) -> Kind:
     for program, crate in CRATES.items():
         commands[program] = [str(TARGET / ("release" if optimised else "debug") / crate)]
     settings = [f"BENCHMARK_{setting}" for setting in recipe.settings.split()]
+    settings = [setting for setting in settings if setting.partition("=")[0] not in os.environ]
     return Kind(name, ["env", *settings, *commands[recipe.program]])
 
 
