@@ -22,6 +22,7 @@ import threading
 import time
 from collections import defaultdict
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from pathlib import Path
 from statistics import fmean
 from typing import NamedTuple
@@ -32,6 +33,8 @@ TIME_LIMIT = 60
 """Seconds to wait for answers and reports."""
 START_LIMIT = 240
 """Seconds to wait for all nodes to start and to find each other: fifty JVMs need their time."""
+COMPILER_THREADS = ("C1 CompilerThre", "C2 CompilerThre")
+"""The names of a JVM's JIT compiler threads, which Linux cuts to 15 characters."""
 
 
 class Report(NamedTuple):
@@ -42,9 +45,10 @@ class Report(NamedTuple):
 
 
 class Usage(NamedTuple):
-    """Per node: CPU seconds per minute, resident MB, and bytes sent per second."""
+    """Per node: CPU seconds per minute without and of the JIT compiler, resident MB, and bytes sent per second."""
 
     cpu: float
+    jit: float
     memory: float
     traffic: float
 
@@ -89,6 +93,16 @@ class Node:
         # This is the id of the process's CPU clock, as clock_getcpuclockid(3) computes it. /proc
         # counts in steps of 10 ms, which is too coarse for a run of a few seconds.
         return time.clock_gettime(~self.process.pid << 3 | 2)
+
+    def compiler_time(self) -> float:
+        """The part of `processor_time` that a JVM's JIT compiler has used."""
+        nanoseconds = 0
+        for thread in Path(f"/proc/{self.process.pid}/task").iterdir():
+            # Other threads can exit meanwhile.
+            with suppress(FileNotFoundError, ProcessLookupError):
+                if (thread / "comm").read_text().strip() in COMPILER_THREADS:
+                    nanoseconds += int((thread / "schedstat").read_text().split()[0])
+        return nanoseconds / 1e9
 
     def written(self) -> int:
         """Bytes that it has written to files and pipes since its start. Datagrams do not count."""
@@ -194,10 +208,14 @@ class Cluster:
     def usage(self, action: Callable[[], None]) -> Usage:
         """What the nodes use during an action."""
         began, used, traffic = time.monotonic(), self._processor_time(), loopback_traffic()
+        jit = self._compiler_time()
         action()
+
         seconds = time.monotonic() - began
         used, traffic = self._processor_time() - used, loopback_traffic() - traffic
-        return Usage(used / seconds * 60, self.memory(), traffic / seconds / len(self.nodes))
+        jit = self._compiler_time() - jit
+        minutes = seconds / 60
+        return Usage((used - jit) / minutes, jit / minutes, self.memory(), traffic / seconds / len(self.nodes))
 
     def memory(self) -> float:
         """Mean resident memory of a node in MB."""
@@ -205,6 +223,9 @@ class Cluster:
 
     def _processor_time(self) -> float:
         return fmean(node.processor_time() for node in self.nodes if node not in self._unmeasured)
+
+    def _compiler_time(self) -> float:
+        return fmean(node.compiler_time() for node in self.nodes if node not in self._unmeasured)
 
     def _wait(self, holds: Callable[[], bool], limit: float) -> bool:
         with self._changed:

@@ -19,6 +19,8 @@ JAVA = Path(os.environ["JAVA_HOME"], "bin") if "JAVA_HOME" in os.environ else Pa
 
 # The options that java-node/README.md recommends to reduce memory use.
 SMALL_JVM = ["-XX:+UseSerialGC", "-Xms16m", "-Xmn8m"]
+# A JIT compiler thread that exits would take its CPU time with it.
+KEEP_COMPILERS = "-XX:-UseDynamicNumberOfCompilerThreads"
 
 
 class Recipe(NamedTuple):
@@ -50,7 +52,7 @@ LOAD_NAMES = tuple(KINDS)
 TUNED_FOR_RATE = f"BROADCAST_INTERVAL=10 {TUNED} RETRANSMIT=2 HANDOFF=65536"
 # memberlist sends one packet per peer and round, so only large packets let it reach a high rate.
 KINDS["memberlist-60kB"] = Recipe("memberlist", "memberlist, 60 kB", f"{TUNED_FOR_RATE} PACKET_SIZE=60000")
-# Among ten nodes, RETRANSMIT=3 means six transmissions. With four, a node would miss about (5/9)^9 = 0.5% of the writes.
+# Among ten nodes, RETRANSMIT=3 means six transmissions. With four, a node would miss (5/9)^9 = 0.5% of the writes.
 TUNED_FOR_TEN = "BROADCAST_INTERVAL=10 GOSSIP_NODES=6 COMPRESS=0 RETRANSMIT=3 HANDOFF=65536 PACKET_SIZE=60000"
 KINDS["memberlist-60kB-ten"] = Recipe("memberlist", "memberlist, 60 kB, for ten", TUNED_FOR_TEN)
 KINDS["chitchat-70ms"] = Recipe("chitchat", "chitchat, 70 ms", "BROADCAST_INTERVAL=70")
@@ -75,7 +77,7 @@ def find(name: str, *, optimised: bool) -> Kind:
     recipe = KINDS[name]
     jvm = SMALL_JVM if name == "java-small" else []
     commands = {
-        "java": [str(JAVA / "java"), *jvm, "-cp", f"{JAR}:{PROGRAMS}", "GossipNode"],
+        "java": [str(JAVA / "java"), KEEP_COMPILERS, *jvm, "-cp", f"{JAR}:{PROGRAMS}", "GossipNode"],
         "python": ["env", f"PYTHONPATH={ROOT / 'python-node'}", sys.executable, str(HERE / "python/node.py")],
         "memberlist": [str(PROGRAMS / "memberlist")],
     }

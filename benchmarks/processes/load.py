@@ -39,6 +39,7 @@ class Run(NamedTuple):
     median_lag: float
     tail_lag: float
     cpu: float
+    jit: float
     traffic: float
     first_memory: float
     memory: float
@@ -132,6 +133,7 @@ class Writer:
             median,
             tail,
             usage.cpu,
+            usage.jit,
             usage.traffic,
             self.first_memory,
             usage.memory,
@@ -177,6 +179,11 @@ def service(run: Run) -> list[str]:
     return [f"{math.floor(1000 * run.delivered) / 10:g}%", *lags]
 
 
+def jit_cell(seconds: float) -> str:
+    """The cell for the CPU time of a JIT compiler, which only a JVM has."""
+    return f"{seconds:.2f} s" if seconds else "-"
+
+
 def print_table(columns: list[str], rows: list[list[str]]) -> None:
     print("| " + " | ".join(columns) + " |\n" + "|---" * len(columns) + "|")
     for row in rows:
@@ -201,16 +208,19 @@ def load(kinds: list[Kind], options: Namespace) -> list[str]:
     rows = []
     for name, run in medians.items():
         cpu = sorted(each.cpu for each in found[name])
-        cost = [f"{run.cpu:.1f} s ({cpu[0]:.1f} to {cpu[-1]:.1f})", f"{run.traffic / 1000:,.0f} kB/s"]
+        cpu_cell = f"{run.cpu:.1f} s ({cpu[0]:.1f} to {cpu[-1]:.1f})"
+        cost = [cpu_cell, jit_cell(run.jit), f"{run.traffic / 1000:,.0f} kB/s"]
         rows.append([KINDS[name].label, *service(run), *cost, f"{run.first_memory:.0f} MB", f"{run.memory:.0f} MB"])
         if not kept_rate(run, options.rate):
             failures.append(f"load: {name} accepted only {run.rate:,.0f} writes per second, so its row did less work")
-    cost_columns = ["CPU time per minute (range)", "Traffic", "Memory at start", "Memory under load"]
+    cost_columns = ["CPU time per minute (range)", "Plus JIT", "Traffic", "Memory at start", "Memory under load"]
     print_table(["Node", *SERVICE, *cost_columns], rows)
     if options.plot:
         import plot
 
-        points = [plot.Point(KINDS[name], run.median_lag, run.cpu, run.delivered) for name, run in medians.items()]
+        points = [
+            plot.Point(KINDS[name], run.median_lag, run.cpu + run.jit, run.delivered) for name, run in medians.items()
+        ]
         plot.draw(points, f"{options.nodes} nodes, {options.rate:,} writes per second", Path(options.plot))
     return failures
 
@@ -240,14 +250,13 @@ def highest_rate(kinds: list[Kind], options: Namespace) -> list[str]:
                     # One stall, such as memberlist's periodic push/pull, must not end the series.
                     run = writer.run(options.seconds)
                 sustained = is_sustained(run, offered)
-                cost = [f"{run.cpu:.1f} s", f"{run.traffic / 1000:,.0f} kB/s", f"{run.busy:.0%}"]
+                cost = [f"{run.cpu:.1f} s", jit_cell(run.jit), f"{run.traffic / 1000:,.0f} kB/s", f"{run.busy:.0%}"]
                 tried.append(
                     [KINDS[kind.name].label, f"{offered:,}", "yes" if sustained else "no", *service(run), *cost]
                 )
                 if not sustained:
                     break
         rows += tried[-1:] if sustained else tried[-2:]
-    print_table(
-        ["Node", "Writes per second", "Sustained", *SERVICE, "CPU time per minute", "Traffic", "Cores busy"], rows
-    )
+    cost_columns = ["CPU time per minute", "Plus JIT", "Traffic", "Cores busy"]
+    print_table(["Node", "Writes per second", "Sustained", *SERVICE, *cost_columns], rows)
     return []

@@ -65,7 +65,7 @@ def idle(clusters: list[Cluster], options: Namespace) -> list[Row]:
     [cluster] = clusters
     time.sleep(options.settle)
     used = cluster.usage(lambda: time.sleep(options.seconds))
-    return [[f"{used.cpu:.2f} s", f"{used.memory:.1f} MB", f"{used.traffic:,.0f}"]]
+    return [[f"{used.cpu:.2f} s", load.jit_cell(used.jit), f"{used.memory:.1f} MB", f"{used.traffic:,.0f}"]]
 
 
 def writes(clusters: list[Cluster], options: Namespace) -> list[Row]:
@@ -200,7 +200,7 @@ def memory(clusters: list[Cluster], options: Namespace) -> list[Row]:
     return rows
 
 
-USAGE = ["processor time per node and minute", "resident memory", "bytes/s per node"]
+USAGE = ["processor time per node and minute", "plus JIT", "resident memory", "bytes/s per node"]
 SPREAD = ["median", "90 %", "maximum"]
 FIGURES: dict[str, Figure | Series] = {
     "idle": Figure(idle, USAGE, {"nodes": (30, 3), "seconds": (45, 2), "settle": (10, 1)}),
