@@ -3,6 +3,17 @@
 
 A step is one datagram, tick or call, during which a node answers no probe. The state machine runs behind its adapter
 in virtual time, and this script plays all peers. It needs Linux, which reports the CPU time of each thread.
+
+    cargo build -p conformance-driver --example rust_adapter
+    mvn -q -f java-node package -DskipTests
+    python3 benchmarks/scaling/longest_step.py
+
+The node joins and loads the store. Then one peer leaves, one crashes and one restarts, each while it is the only peer
+known to hold the entries. Finally the node stops in the worst case, in which it has to send its whole store.
+
+The result is the longest step of each phase in CPU time, including the adapter's JSON. It is the median of three new
+processes, so the JVM has not warmed up. A step may cost time in proportion to the keys, but not to keys times members.
+The aim is 200 ms in Python, and 50 ms in Java and Rust.
 """
 
 import argparse
@@ -49,7 +60,7 @@ class Adapter:
         print(json.dumps({"id": 1, **fields}), file=self._process.stdin, flush=True)
         response = json.loads(self._process.stdout.readline() or "{}")
         if "ok" not in response:
-            sys.exit(f"`{fields['op']}` failed with {response}; build the adapter as benchmarks/README.md describes")
+            sys.exit(f"`{fields['op']}` failed with {response}; build the adapter as --help describes")
         return response["ok"]
 
     def clock(self) -> float:
@@ -193,7 +204,7 @@ def measure_new_process(node: str, checkout: Path, keys: int, members: int) -> l
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--nodes", nargs="+", choices=ADAPTERS, default=list(ADAPTERS), help="measure these nodes")
     parser.add_argument("--keys", nargs="+", type=int, default=[6_000, 60_000], help="use stores of these sizes")
     parser.add_argument("--members", nargs="+", type=int, default=[10, 100], help="use clusters of these sizes")
