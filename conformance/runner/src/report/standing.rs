@@ -1,5 +1,7 @@
 //! Where one implementation stands, with each thing said once. The terminal and HTML show this.
 
+use std::collections::BTreeSet;
+
 use serde::{Serialize, Serializer};
 
 use super::facts::{self, Fact};
@@ -38,24 +40,25 @@ impl<'a> Standing<'a> {
             results.profiles.iter().filter(|profile| profile.implementation == implementation);
 
         let obstacles = profiles.clone().filter_map(|profile| profile.obstacle.as_deref());
-        let shared = most_repeated(&Vec::from_iter(obstacles));
+        let shared = repeated(&Vec::from_iter(obstacles));
         let row = |profile: &'a ProfileVerdict| {
-            let own = profile.obstacle.as_deref().filter(|obstacle| Some(*obstacle) != shared);
+            let own = profile.obstacle.as_deref().filter(|obstacle| !shared.contains(obstacle));
             let explanation = clauses(&[&profile.finding, own.unwrap_or_default()]);
             ProfileRow { profile: &profile.profile, verdict: profile.verdict, explanation }
         };
 
-        let mut facts = Vec::from_iter(shared.map(|obstacle| ("incomplete", obstacle.to_owned())));
+        let as_fact = |obstacle: &&str| ("incomplete", (*obstacle).to_owned());
+        let mut facts = Vec::from_iter(shared.iter().map(as_fact));
         facts.extend(coverage.into_iter().flat_map(facts::of_coverage));
         let summary = coverage.map(|coverage| coverage.summary.as_str());
         Self { summary, profiles: profiles.map(row).collect(), facts }
     }
 }
 
-/// Returns the most frequent text, unless no text occurs twice.
-fn most_repeated<'a>(texts: &[&'a str]) -> Option<&'a str> {
+/// Returns the texts that occur more than once.
+fn repeated<'a>(texts: &[&'a str]) -> BTreeSet<&'a str> {
     let count = |text: &&str| texts.iter().filter(|other| *other == text).count();
-    texts.iter().copied().max_by_key(count).filter(|text| count(text) > 1)
+    texts.iter().copied().filter(|text| count(text) > 1).collect()
 }
 
 /// Returns what did not run, without the hints that a [`Standing`] gives too. If nothing ran, the

@@ -204,8 +204,7 @@ fn one_undecided_case_prevents_conformance_even_if_other_cases_check_its_require
 fn leaving_out_a_case_prevents_conformance_to_its_profile_and_to_those_that_build_on_it() {
     let without = |pattern: &str| {
         let is_selected = |case: &Case| !cases::glob::matches(pattern, &case.id);
-        let profiles = ["core", "membership", "anti-entropy", "recovery", "archive"];
-        let mut results = results(&profiles, |case| is_selected(case).then_some(Verdict::Pass));
+        let mut results = results(&UP_TO_ARCHIVE, |case| is_selected(case).then_some(Verdict::Pass));
         results.profiles = run::assess(&results, &*SUITE, is_selected);
         results.profiles.retain(|profile| profile.verdict == Conformant);
         Vec::from_iter(results.profiles.into_iter().map(|profile| profile.profile))
@@ -217,10 +216,46 @@ fn leaving_out_a_case_prevents_conformance_to_its_profile_and_to_those_that_buil
     assert_eq!(without("*/over-udp").len(), 5);
 }
 
+/// A claim in which `archive` has bases on three levels.
+const UP_TO_ARCHIVE: [&str; 5] = ["core", "membership", "anti-entropy", "recovery", "archive"];
+
+#[test]
+fn a_profile_is_conformant_only_if_the_profiles_that_it_builds_on_are() {
+    let failing = |requirement| {
+        let mut results = all_pass(&UP_TO_ARCHIVE);
+        decide(outcome_of(&mut results, requirement), Verdict::fail(requirement, "x", "y"));
+        verdicts(&assessed(results))
+    };
+
+    assert_eq!(failing("MGP1-JSN-004"), [Failed, Partial, Partial, Partial, Partial]);
+    assert_eq!(failing("MGP1-LIV-016"), [Conformant, Failed, Conformant, Partial, Partial]);
+    assert_eq!(failing("MGP1-ARC-001"), [Conformant, Conformant, Conformant, Conformant, Failed]);
+}
+
+#[test]
+fn the_report_names_the_lowest_base_that_is_not_conformant_once() {
+    let mut results = all_pass(&UP_TO_ARCHIVE);
+    for requirement in ["MGP1-JSN-004", "MGP1-LIV-016"] {
+        decide(outcome_of(&mut results, requirement), Verdict::fail(requirement, "x", "y"));
+    }
+
+    let text = console::render(&assessed(results));
+    assert_eq!(text.matches("profiles that build on").count(), 1, "{text}");
+    assert!(text.contains("build on core stay partial until it is conformant"), "{text}");
+}
+
+#[test]
+fn a_profile_whose_base_is_not_claimed_is_partial() {
+    let results = assessed(all_pass(&["core", "membership", "leases"]));
+    assert_eq!(verdicts(&results), [Conformant, Conformant, Partial]);
+
+    let detail = &results.profiles[2].detail;
+    assert!(detail.contains("anti-entropy stay partial until it is claimed"), "{detail}");
+}
+
 #[test]
 fn timelines_that_pass_over_udp_check_their_requirements_in_part() {
-    let profiles = ["core", "membership", "anti-entropy", "recovery", "archive"];
-    let mut results = results(&profiles, |case| case.timeline().map(|_| Verdict::Pass));
+    let mut results = results(&UP_TO_ARCHIVE, |case| case.timeline().map(|_| Verdict::Pass));
     for outcome in &mut results.outcomes {
         outcome.checked = CheckedRequirements::default();
     }

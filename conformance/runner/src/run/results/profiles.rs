@@ -3,7 +3,8 @@
 //!
 //! [`assess`] first finds the [`Completion`] of each test case that applies to an implementation.
 //! For each profile, it then gathers the [`Evidence`] from those cases, which gives the verdict. A
-//! [`Remedy`] says what would complete a profile that is partial or not tested.
+//! [`Remedy`] says what would complete a profile that is partial or not tested. Last, a profile
+//! stays conformant only if all its *bases*, the profiles on which it builds, are conformant too.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,9 +43,10 @@ pub struct Claim {
 /// The verdict on one profile.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Conformance {
-    /// Every test case that applies ran without violating a MUST, and every testable MUST was checked.
+    /// Every test case that applies ran without violating a MUST, every testable MUST was checked,
+    /// and every base is conformant.
     Conformant,
-    /// No MUST is violated, but the checks are incomplete.
+    /// No MUST is violated, but the checks are incomplete, or a base is not conformant.
     Partial,
     /// No requirement of the profile was checked.
     NotTested,
@@ -206,6 +208,7 @@ pub fn assess<'a>(
         };
         let applicable = Vec::from_iter(requirements::all().iter().filter(applies));
 
+        let mut own = Vec::new();
         let mut assessed = BTreeSet::new();
         for Requirement { profile, .. } in requirements::all() {
             if !claim.profiles.contains(profile) {
@@ -213,11 +216,40 @@ pub fn assess<'a>(
             }
             let is_first_mention = assessed.insert(profile);
             if is_first_mention {
-                verdicts.push(assess_profile(profile, claim, &applicable, &applied));
+                own.push(assess_profile(profile, claim, &applicable, &applied));
             }
         }
+
+        verdicts.extend(own.iter().map(|verdict| limited_by_bases(verdict, &own)));
     }
     verdicts
+}
+
+/// Lowers a conformant profile to partial unless all its bases are conformant. `all` has the
+/// verdict of each claimed profile on its own evidence.
+fn limited_by_bases(own: &ProfileVerdict, all: &[ProfileVerdict]) -> ProfileVerdict {
+    let verdict_of = |base: &str| all.iter().find(|other| other.profile == base);
+    let is_conformant =
+        |base: &&str| verdict_of(base).is_some_and(|base| base.verdict == Conformance::Conformant);
+
+    // Naming only the lowest bases gives all affected profiles one reason, which reports show once.
+    let mut lowest = bases_of(&own.profile);
+    lowest.retain(|base| !is_conformant(base) && bases_of(base).iter().all(is_conformant));
+    if own.verdict != Conformance::Conformant || lowest.is_empty() {
+        return own.clone();
+    }
+
+    let are_claimed = lowest.iter().all(|base| verdict_of(base).is_some());
+    let wanted = if are_claimed { "conformant" } else { "claimed and conformant" };
+    let subject = if lowest.len() == 1 { "it is" } else { "they are" };
+    let bases = Vec::from_iter(lowest).join(" and ");
+    let obstacle = format!("profiles that build on {bases} stay partial until {subject} {wanted}");
+    ProfileVerdict {
+        verdict: Conformance::Partial,
+        detail: clauses(&[&own.detail, &obstacle]),
+        obstacle: Some(obstacle),
+        ..own.clone()
+    }
 }
 
 /// Returns the test cases that apply to the implementation behind a claim, and how far each got.
@@ -327,9 +359,6 @@ fn assess_profile(
     let Evidence { testable, checked, unchecked, violations, incomplete, .. } = evidence;
 
     let remedy = match verdict {
-        Conformance::Partial if incomplete.is_empty() && unchecked.is_empty() => {
-            Remedy { means: None, obstacle: Some(RUN_ALL.to_owned()) }
-        }
         Conformance::Partial | Conformance::NotTested => Remedy::of(&incomplete, &unchecked),
         Conformance::Conformant | Conformance::Failed => Remedy::default(),
     };
@@ -393,8 +422,6 @@ struct Evidence<'a> {
     passed: Vec<&'a Applied<'a>>,
     /// How far the cases got that neither passed nor ended with a warning.
     incomplete: Vec<&'a Completion>,
-    /// The profiles on which this profile builds, and of which the user has left out test cases.
-    narrowed_bases: BTreeSet<&'static str>,
 }
 
 impl<'a> Evidence<'a> {
@@ -415,11 +442,7 @@ impl<'a> Evidence<'a> {
             .filter(|requirement| !violations.must.contains(requirement.id.as_str()))
             .partition(|requirement| passed.iter().any(|case| case.has_checked(requirement)));
 
-        let left_out = applied.iter().filter(|case| !case.is_selected && case.outcome.is_none());
-        let mut narrowed_bases = bases_of(profile);
-        narrowed_bases.retain(|base| left_out.clone().any(|case| case.bears_on(base)));
-
-        Self { testable, checked, unchecked, violations, cases, passed, incomplete, narrowed_bases }
+        Self { testable, checked, unchecked, violations, cases, passed, incomplete }
     }
 
     /// Returns the verdict, and the clause with which its explanation begins.
@@ -434,12 +457,6 @@ impl<'a> Evidence<'a> {
             (Conformance::Partial, self.describe_unchecked())
         } else if !incomplete.is_empty() {
             (Conformance::Partial, self.describe_incomplete())
-        } else if !self.narrowed_bases.is_empty() {
-            let bases = name_some(&self.narrowed_bases);
-            (
-                Conformance::Partial,
-                format!("it builds on {bases}, whose test cases did not all run"),
-            )
         } else {
             (Conformance::Conformant, format!("all {} MUST requirements checked", testable.len()))
         }
