@@ -51,9 +51,6 @@ pub(super) struct Output {
     /// a race
     #[arg(long)]
     pub(super) fail_on_retry: bool,
-    /// Has no effect, because every run is strict
-    #[arg(long, hide = true)]
-    strict: bool,
     /// Print how long each phase took, and the slowest test cases
     #[arg(long)]
     timings: bool,

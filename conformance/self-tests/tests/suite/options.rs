@@ -30,9 +30,9 @@ fn the_timeouts_of_a_run_take_a_unit() {
 }
 
 #[test]
-fn strict_is_accepted_and_only_require_conformant_rejects_a_partial_verdict() {
+fn only_require_conformant_rejects_a_partial_verdict() {
     let directory = tempdir().unwrap();
-    for (option, status) in [("--strict", 0), ("--require-conformant", 3)] {
+    for (option, status) in [("", 0), ("--require-conformant", 3)] {
         let run = format!("run --impl rust --case MGP1-JSN-004/top-level {option}");
         let text = text_of(suite(directory.path(), &run).output().unwrap(), status);
         assert!(text.contains("partial"), "{text}");

@@ -133,7 +133,7 @@ fn the_action_passes_on_its_switches_and_refuses_a_value_that_is_not_boolean() {
     let job = Job::with_suite_script("echo \"$@\" >arguments");
 
     for switch in ["require-conformant", "fail-on-retry"] {
-        let inputs = [("wire", NODE[1]), ("strict", "true"), (switch, "true")];
+        let inputs = [("wire", NODE[1]), (switch, "true")];
         expect(&mut job.action(&[], &inputs), EXIT_OK);
         assert!(job.read("arguments").contains(&format!(" --{switch} ")));
 
