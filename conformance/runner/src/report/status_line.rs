@@ -1,10 +1,11 @@
 //! The line that says how far a run has got, and which test cases are slow. A terminal shows it all
-//! the time, and a log file gets it at intervals.
+//! the time. A log file gets it at intervals, and names each slow case only once, because repeated
+//! names would bury the failures between them.
 //!
 //! There is no estimate of the remaining time, because a few cases take most of it, and which ones
 //! depends on the node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -26,6 +27,8 @@ pub(super) struct StatusLine {
     counts: BTreeMap<String, CaseCount>,
     running: Vec<RunningCase>,
     logged: Instant,
+    /// The titles of the slow cases that a log file has named.
+    logged_titles: BTreeSet<String>,
 }
 
 struct CaseCount {
@@ -34,8 +37,8 @@ struct CaseCount {
 }
 
 struct RunningCase {
-    implementation: String,
-    id: String,
+    /// The name of the implementation and the id of the case.
+    title: String,
     since: Instant,
 }
 
@@ -61,6 +64,7 @@ impl StatusLine {
             counts: BTreeMap::new(),
             running: Vec::new(),
             logged: Instant::now(),
+            logged_titles: BTreeSet::new(),
         }
     }
 
@@ -79,15 +83,12 @@ impl StatusLine {
     }
 
     pub(super) fn enter(&mut self, implementation: &str, id: &str) {
-        self.running.push(RunningCase {
-            implementation: implementation.to_owned(),
-            id: id.to_owned(),
-            since: Instant::now(),
-        });
+        self.running.push(RunningCase { title: title(implementation, id), since: Instant::now() });
     }
 
     pub(super) fn leave(&mut self, implementation: &str, id: &str) {
-        self.running.retain(|case| case.implementation != implementation || case.id != id);
+        let title = title(implementation, id);
+        self.running.retain(|case| case.title != title);
         // The final report can follow directly, and must not continue this line.
         if self.running.is_empty() {
             self.print_above("");
@@ -110,16 +111,30 @@ impl StatusLine {
     }
 
     pub(super) fn show(&mut self) {
-        let Some(text) = self.text(Instant::now()) else { return };
+        let now = Instant::now();
         if self.terminal.is_term() {
+            let Some(text) = self.text(now) else { return };
             // Clearing a line that has wrapped would leave its first row behind.
             let (_, columns) = self.terminal.size();
             let width = usize::from(columns).saturating_sub(1).max(1);
             let _ = self.terminal.write_str(&console::truncate_str(&text, width, "…"));
-        } else if self.logged.elapsed() >= LOG_INTERVAL {
-            self.logged = Instant::now();
+        } else if let Some(text) = self.take_log_line(now) {
             let _ = self.terminal.write_line(&text);
         }
+    }
+
+    /// Returns the next line for a log file if one is due, and notes the slow cases that it names.
+    fn take_log_line(&mut self, now: Instant) -> Option<String> {
+        if now - self.logged < LOG_INTERVAL {
+            return None;
+        }
+        let text = self.text(now)?;
+
+        let named = self.slow_cases(now).take(MAX_NAMED).map(|case| case.title.clone());
+        let named = Vec::from_iter(named);
+        self.logged_titles.extend(named);
+        self.logged = now;
+        Some(text)
     }
 
     /// Returns a line such as `  java 31/1816; SLOW java MGP1-ERR-004/busy-node (12 s)`, without
@@ -129,16 +144,21 @@ impl StatusLine {
         let counts =
             unfinished.map(|(name, count)| format!("{name} {}/{}", count.done, count.total));
 
-        let mut parts = vec![Vec::from_iter(counts).join(", "), self.slow_cases(now)];
+        let mut parts = vec![Vec::from_iter(counts).join(", "), self.name_slow_cases(now)];
         parts.retain(|part| !part.is_empty());
         if parts.is_empty() { None } else { Some(format!("  {}", parts.join("; "))) }
     }
 
-    /// Names the test cases that have been running for the longest time, if they are slow.
-    fn slow_cases(&self, now: Instant) -> String {
-        let slow = Vec::from_iter(self.running.iter().filter(|case| now - case.since >= SLOW));
-        let describe = |RunningCase { implementation, id, since }: &RunningCase| {
-            format!("{implementation} {id} ({} s)", (now - *since).as_secs())
+    /// Returns the slow cases that no log file has named yet, starting with the longest-running.
+    fn slow_cases(&self, now: Instant) -> impl Iterator<Item = &RunningCase> {
+        let slow = self.running.iter().filter(move |case| now - case.since >= SLOW);
+        slow.filter(|case| !self.logged_titles.contains(&case.title))
+    }
+
+    fn name_slow_cases(&self, now: Instant) -> String {
+        let slow = Vec::from_iter(self.slow_cases(now));
+        let describe = |RunningCase { title, since }: &RunningCase| {
+            format!("{title} ({} s)", (now - *since).as_secs())
         };
         let named = Vec::from_iter(slow.iter().copied().take(MAX_NAMED).map(describe)).join(", ");
 
@@ -148,6 +168,10 @@ impl StatusLine {
             all => format!("SLOW {named} and {} more", all - MAX_NAMED),
         }
     }
+}
+
+fn title(implementation: &str, id: &str) -> String {
+    format!("{implementation} {id}")
 }
 
 #[cfg(test)]
@@ -182,5 +206,21 @@ mod tests {
 
         line.leave("lua", "a");
         assert_eq!(line.text(began + SLOW).as_deref(), Some("  lua 0/2; SLOW lua b (10 s)"));
+    }
+
+    #[test]
+    fn a_log_names_each_slow_case_once() {
+        let mut line = StatusLine::new();
+        line.plan("lua", 4);
+        for id in ["a", "b", "c", "d"] {
+            line.enter("lua", id);
+        }
+        let began = line.running[3].since;
+        let mut logged_after = |intervals| line.take_log_line(began + LOG_INTERVAL * intervals);
+
+        assert!(logged_after(1).unwrap().ends_with("lua c (15 s) and 1 more"));
+        assert_eq!(logged_after(1), None);
+        assert_eq!(logged_after(2).as_deref(), Some("  lua 0/4; SLOW lua d (30 s)"));
+        assert_eq!(logged_after(3).as_deref(), Some("  lua 0/4"));
     }
 }
