@@ -1,5 +1,6 @@
 //! `explain`: a requirement, what its cases do, and their verdicts and failures.
 
+use super::list::gaps_of;
 use super::print;
 use super::test_options::TestOptions;
 use crate::cases::{self, Case, Description, Needs};
@@ -114,11 +115,8 @@ fn print_requirement(requirement: &Requirement) {
     if let Some(version) = versions::of_profile(&requirement.profile) {
         print(&format!("  since version {version}; this is {}\n", suite_and_specification()));
     }
-    if let Some(untested) = requirements::untested_reason(id) {
-        print(&format!("  {}: {}\n", untested.kind.name(), untested.reason));
-    }
-    for unchecked in requirements::unchecked_clauses_of(id) {
-        print(&format!("  not checked: {}. {}\n", unchecked.clause, unchecked.reason));
+    for gap in gaps_of(id) {
+        print(&format!("  {gap}\n"));
     }
 }
 

@@ -1,4 +1,4 @@
-//! `list`: the cases, or the requirements.
+//! `list`: the cases, the requirements, or what no case checks.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ const CORE: &str = "core";
 
 const WAYS: &str = "\
 The last column counts a requirement's test cases by how they reach the node: `codec` through an \
-adapter's decoder and encoder, `core` through one state machine of an adapter, `cluster` through a \
+adapter's decoder and encoder, `state-machine` through one node of an adapter, `cluster` through a \
 simulated cluster, and `wire` over UDP.";
 
 #[derive(Debug, clap::Args)]
@@ -32,6 +32,9 @@ pub(super) struct ListOptions {
     /// List the requirements with their profile, their keyword and the number of their test cases
     #[arg(long, conflicts_with_all = ["cases", "skipped"])]
     requirements: bool,
+    /// List every requirement and clause that no test case checks, with the reason
+    #[arg(long, conflicts_with_all = ["cases", "skipped", "requirements", "json"])]
+    unchecked: bool,
     /// Write the list as JSON, to this file or else to standard output
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
     json: Option<PathBuf>,
@@ -43,6 +46,8 @@ pub(super) fn main(list: &ListOptions) -> Result<Conclusion, String> {
 
     if list.requirements {
         list_requirements(list)?;
+    } else if list.unchecked {
+        list_unchecked(list);
     } else {
         list_cases(list)?;
     }
@@ -80,9 +85,9 @@ fn list_cases(list: &ListOptions) -> Result<(), String> {
         return write_json(file, &json!({"cases": Vec::from_iter(suite.iter().map(case_value))}));
     }
 
-    print(&format!("{:<55} {:<8} detects a node that …\n", "case", "through"));
+    print(&format!("{:<55} {:<13} detects a node that …\n", "case", "through"));
     for case in &suite {
-        print(&format!("{:<55} {:<8} {}\n", case.id, case.needs.name(), case.detects));
+        print(&format!("{:<55} {:<13} {}\n", case.id, case.needs.route(), case.detects));
     }
     Ok(())
 }
@@ -109,6 +114,29 @@ fn list_requirements(list: &ListOptions) -> Result<(), String> {
     Ok(())
 }
 
+fn list_unchecked(list: &ListOptions) {
+    let all = requirements::all().iter();
+    for requirement in all.filter(|requirement| list.shows_requirement(requirement)) {
+        let gaps = gaps_of(&requirement.id);
+        if gaps.is_empty() {
+            continue;
+        }
+
+        let Requirement { id, profile, sentence, .. } = requirement;
+        print(&format!("{id} ({profile}) {sentence}\n"));
+        for gap in gaps {
+            print(&format!("  {gap}\n"));
+        }
+    }
+}
+
+/// Describes each part of a requirement that no test case checks, with the reason.
+pub(super) fn gaps_of(requirement: &str) -> Vec<String> {
+    let clauses = requirements::unchecked_clauses_of(requirement);
+    let clauses = clauses.map(|gap| format!("not checked: {}. {}", gap.clause, gap.reason));
+    untested(requirement).into_iter().chain(clauses).collect()
+}
+
 /// Returns the profiles that a node must claim for a case to apply.
 fn profiles_of(case: &Case) -> Vec<&'static str> {
     let own = case.requirements.first().and_then(|id| requirements::find(id));
@@ -129,7 +157,7 @@ fn cases_of<'a>(suite: &'a [Case], requirement: &'a str) -> impl Iterator<Item =
 fn count(suite: &[Case], requirement: &str) -> String {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for case in cases_of(suite, requirement) {
-        *counts.entry(case.needs.name()).or_default() += 1;
+        *counts.entry(case.needs.route()).or_default() += 1;
     }
     if counts.is_empty() {
         return untested(requirement).unwrap_or_else(|| "no case".to_owned());

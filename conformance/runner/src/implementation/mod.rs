@@ -68,6 +68,11 @@ impl Needs {
             Needs::Wire => "wire",
         }
     }
+
+    /// Its name where readers also see profiles, so that `core` would pass for the profile.
+    pub fn route(self) -> &'static str {
+        if self == Needs::Core { "state-machine" } else { self.name() }
+    }
 }
 
 /// How the suite reaches the adapter of an implementation.

@@ -170,7 +170,7 @@ pub(super) fn of_coverage(coverage: &Coverage) -> Vec<Fact> {
     // After a failure, nobody takes the run for a complete check.
     if !coverage.partly_checked.is_empty() && coverage.counts.fail == 0 {
         let ids = coverage.partly_checked.join(", ");
-        facts.push(("not checked", format!("parts of {ids}; `explain ID` names the clauses")));
+        facts.push(("not checked", format!("parts of {ids}; `list --unchecked` names the clauses")));
     }
     facts.extend(rest.as_ref().map(|rest| ("the rest", format!("{} {rest}", program()))));
     facts

@@ -85,7 +85,7 @@ impl Suites<'_> {
                     (suite.clone(), suite, cluster.scenario)
                 }
                 None => {
-                    let suite = format!("{}.{}", outcome.implementation, route(outcome.needs));
+                    let suite = format!("{}.{}", outcome.implementation, outcome.needs.route());
                     let class = format!("{suite}.{}", groups::of(&outcome.case));
                     (suite, class, outcome.case.as_str())
                 }
@@ -143,11 +143,6 @@ impl Suites<'_> {
             }
         }
     }
-}
-
-/// Names the way to reach a node. In the name of a test suite, `core` would pass for the profile.
-fn route(needs: Needs) -> &'static str {
-    if needs == Needs::Core { "state-machine" } else { needs.name() }
 }
 
 /// Prepares a text that can quote a node. The XML writer would delete its tabs and control

@@ -100,3 +100,22 @@ fn the_list_of_requirements_explains_its_columns_apart_from_its_rows() {
     assert!(explanation.contains("profile"), "{explanation}");
     assert!(explanation.contains("`wire` over UDP"), "{explanation}");
 }
+
+#[test]
+fn the_list_of_cases_does_not_name_a_route_after_a_profile() {
+    let text = printed(&["list", "--case", "MGP1-ARC-001/restored"]);
+    let route = text.lines().nth(1).unwrap().split_whitespace().nth(1);
+    assert_eq!(route, Some("state-machine"));
+}
+
+#[test]
+fn one_command_lists_every_clause_that_is_not_checked() {
+    let text = printed(&["list", "--unchecked"]);
+    for gap in conformance_runner::spec::requirements::unchecked_clauses() {
+        assert!(text.contains(&format!("not checked: {}. {}", gap.clause, gap.reason)), "{text}");
+    }
+    assert!(text.contains("MGP1-ERR-005 (core)"), "it has no test case at all: {text}");
+
+    let of_core = printed(&["list", "--unchecked", "--profile", "core"]);
+    assert!(!of_core.contains("MGP1-SEA-007"), "{of_core}");
+}
