@@ -13,6 +13,7 @@ mod own_nodes;
 mod partial_results;
 #[cfg(test)]
 mod reference;
+mod related;
 mod replay;
 mod reruns;
 mod run;
@@ -80,7 +81,7 @@ enum Command {
     Explain(explain::Explain),
     /// Print a requirement, a chapter of the specification, or a manual page
     Spec(spec::Spec),
-    /// List the test cases and the bugs they detect, or the requirements
+    /// List the test cases and the bugs they detect, the requirements, or what is not checked
     List(list::ListOptions),
     /// Rerun the test cases that `--bundle` saved, and compare the results
     Replay(replay::Replay),

@@ -7,6 +7,7 @@ use super::about_this_run;
 use super::last_failures::{self, Extent, Failure, LastFailures, Patterns, Repeats};
 use super::output::Output;
 use super::partial_results::{PartialResults, interrupted_at_start, print_interrupted};
+use super::related::related_cases;
 use super::reruns::{self, Rerun};
 use super::test_options::TestOptions;
 use crate::cases::glob::matches;
@@ -69,12 +70,18 @@ pub(super) struct CaseOptions {
     /// (repeatable)
     #[arg(long = "case", value_name = "PATTERN")]
     cases: Vec<String>,
+    /// Also select the other test cases that check a requirement whose own cases --case selects
+    #[arg(long = "related", requires = "cases")]
+    adds_related: bool,
     /// Leave out test cases, which are named as for --case (repeatable)
     #[arg(long = "skip", value_name = "PATTERN")]
     skipped: Vec<String>,
     /// Set the random seed of the test cases; each failure shows its seed [default: 1]
     #[arg(long)]
     seed: Option<u64>,
+    /// The ids that `--related` selects, even if it is not given.
+    #[arg(skip)]
+    related: BTreeSet<String>,
     /// The ids to which `--failed` narrows the selection, if any.
     #[arg(skip)]
     failures: BTreeSet<String>,
@@ -89,7 +96,10 @@ impl CaseOptions {
     }
 
     fn extent(&self) -> Extent {
-        let cases = self.cases.iter().cloned().collect();
+        let mut cases = BTreeSet::from_iter(self.cases.iter().cloned());
+        if self.adds_related {
+            cases.extend(self.related.iter().cloned());
+        }
         let skipped = self.skipped.iter().cloned().collect();
         Extent {
             selection: Patterns { cases, skipped },
@@ -128,6 +138,7 @@ impl CaseOptions {
                 patterns.extend(patterns_that_match(option, pattern, &suite)?);
             }
         }
+        self.related = related_cases(&self.cases, &suite);
         Ok(suite)
     }
 
@@ -146,9 +157,15 @@ impl CaseOptions {
 
     pub(super) fn selects(&self, id: &str, kind: CaseKind) -> bool {
         let is_named = self.cases.iter().any(|pattern| matches(pattern, id));
-        (self.cases.is_empty() || is_named)
+        let is_added = self.adds_related && self.related.contains(id);
+        (self.cases.is_empty() || is_named || is_added)
             && (self.failures.is_empty() || self.failures.contains(id))
             && !self.skips(id, kind)
+    }
+
+    /// Returns whether only the lack of `--related` leaves out a test case.
+    fn omits_related(&self, case: &Case) -> bool {
+        !self.adds_related && self.related.contains(&case.id) && !self.skips(&case.id, case.kind)
     }
 
     fn skips(&self, id: &str, kind: CaseKind) -> bool {
@@ -302,6 +319,7 @@ impl Selection {
         for Implementation { options, .. } in &mut implementations {
             options.seed = self.cases.seed();
             options.named.clone_from(&self.cases.cases);
+            options.adds_related = self.cases.adds_related;
             options.skipped.clone_from(&self.cases.skipped);
             options.is_sealed = self.sealed;
             options.is_verbose = self.verbose;
@@ -331,8 +349,9 @@ impl Selection {
         results.stale.extend(stale_failures_of(&implementations, suite, &results.outcomes));
         results.profiles = run::assess(&results, suite, |case| self.selects(case));
         let selected = Vec::from_iter(suite.iter().filter(|case| self.selects(case)));
-        let coverage = implementations.iter().map(|node| Coverage::of(node, &selected, &results));
-        results.coverage = coverage.collect();
+        let related = Vec::from_iter(suite.iter().filter(|case| self.cases.omits_related(case)));
+        let coverage = |node| Coverage::of(node, &selected, &related, &results);
+        results.coverage = implementations.iter().map(coverage).collect();
         results.requires_conformant = self.require_conformant;
         results.fails_on_retry = self.fails_on_retry;
 

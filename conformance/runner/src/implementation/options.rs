@@ -19,6 +19,8 @@ pub struct RunOptions {
     pub seed: u64,
     /// The values of `--case` or `--scenario`.
     pub named: Vec<String>,
+    /// Whether `--related` widens the selection of `--case`.
+    pub adds_related: bool,
     /// The values of `--skip`.
     pub skipped: Vec<String>,
     /// Time limits and parallel cases.
@@ -38,6 +40,7 @@ impl Default for RunOptions {
         Self {
             seed: DEFAULT_SEED,
             named: Vec::new(),
+            adds_related: false,
             skipped: Vec::new(),
             limits: Limits::default(),
             is_sealed: false,

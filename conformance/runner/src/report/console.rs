@@ -411,7 +411,7 @@ fn verdicts(results: &Results, screen: Screen) -> String {
         for (label, content) in facts {
             let head = format!("  {label:<14}");
             text += &match label {
-                "the rest" => Screen::verbatim(&head, &content),
+                "the rest" | "to add them" => Screen::verbatim(&head, &content),
                 _ => screen.fill(&head, &content),
             };
         }

@@ -164,13 +164,19 @@ pub(super) fn of_coverage(coverage: &Coverage) -> Vec<Fact> {
     let describe = |(count, why)| ("left out", format!("{} {why}", counted(count, "test case")));
     let mut facts = Vec::from_iter(absent.map(describe));
 
+    if let Some(related) = &coverage.related {
+        let cases = counted(related.count, "related test case");
+        facts.push(("left out", format!("{cases} for the same requirements")));
+        facts.push(("to add them", format!("{} {}", program(), related.command)));
+    }
     if *timelines > 0 {
         facts.push(("timelines", format!("{timelines_played} of {timelines} played over UDP")));
     }
     // After a failure, nobody takes the run for a complete check.
     if !coverage.partly_checked.is_empty() && coverage.counts.fail == 0 {
         let ids = coverage.partly_checked.join(", ");
-        facts.push(("not checked", format!("parts of {ids}; `list --unchecked` names the clauses")));
+        facts
+            .push(("not checked", format!("parts of {ids}; `list --unchecked` names the clauses")));
     }
     facts.extend(rest.as_ref().map(|rest| ("the rest", format!("{} {rest}", program()))));
     facts

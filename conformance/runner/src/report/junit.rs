@@ -23,7 +23,6 @@ use quick_junit::{
 
 use super::about::About;
 use super::{console, facts, printable};
-use crate::cases::Needs;
 use crate::run::{Conformance, Mode, NotRun, Outcome, OutcomeStatus, ProfileVerdict, Results};
 use crate::spec::groups;
 

@@ -127,6 +127,7 @@ impl Invocation {
         let RunOptions {
             seed: _,
             ref named,
+            adds_related,
             ref skipped,
             limits,
             is_sealed,
@@ -162,6 +163,7 @@ impl Invocation {
         // Any other task has a selection of its own.
         if matches!(self.task, Task::WholeRun | Task::Failed | Task::AllScenarios) {
             words.repeat(if runs_cases { "--case" } else { "--scenario" }, named);
+            words.switch("--related", adds_related);
             words.repeat("--skip", skipped);
         }
         words.switch("--sealed", runs_cases && is_sealed);

@@ -32,11 +32,42 @@ fn the_timeouts_of_a_run_take_a_unit() {
 #[test]
 fn only_require_conformant_rejects_a_partial_verdict() {
     let directory = tempdir().unwrap();
-    for (option, status) in [("", 0), ("--require-conformant", 3)] {
+    for (option, status) in [("--fail-on-retry", 0), ("--require-conformant", 3)] {
         let run = format!("run --impl rust --case MGP1-JSN-004/top-level {option}");
         let text = text_of(suite(directory.path(), &run).output().unwrap(), status);
         assert!(text.contains("partial"), "{text}");
     }
+}
+
+#[test]
+fn a_run_counts_the_related_cases_that_it_leaves_out_and_offers_a_command_that_adds_them() {
+    let directory = tempdir().unwrap();
+    let run = |arguments: &str| text_of(suite(directory.path(), arguments).output().unwrap(), 0);
+    let passed = |text: &str| -> usize {
+        let totals = text.lines().find_map(|line| line.split_once(" passed, "));
+        totals.unwrap().0.parse().unwrap()
+    };
+
+    let narrow = run("run --impl rust --case MGP1-ARC-002/* --skip */sequences-*");
+    assert!(narrow.contains("1 related test case for the same requirements"), "{narrow}");
+
+    let offer = narrow.lines().find(|line| line.contains("to add them")).unwrap();
+    let arguments = &offer[offer.find("run --seed").unwrap()..];
+    let wide = run(&arguments.replace('\'', ""));
+    assert_eq!(passed(&wide), passed(&narrow) + 1, "{wide}");
+    assert!(!wide.contains("related test case"), "{wide}");
+}
+
+#[test]
+fn generated_sequences_are_related_to_a_whole_requirement_but_not_to_one_of_its_cases() {
+    let directory = tempdir().unwrap();
+    let lists_sequences = |pattern: &str| {
+        let list = suite(directory.path(), &format!("list --related --case {pattern}")).output();
+        text_of(list.unwrap(), 0).contains("MGP1-ERR-004/sequences-archive")
+    };
+
+    assert!(lists_sequences("MGP1-ARC-*"));
+    assert!(!lists_sequences("MGP1-ARC-001/restored"));
 }
 
 #[test]

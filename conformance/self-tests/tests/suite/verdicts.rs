@@ -204,7 +204,8 @@ fn one_undecided_case_prevents_conformance_even_if_other_cases_check_its_require
 fn leaving_out_a_case_prevents_conformance_to_its_profile_and_to_those_that_build_on_it() {
     let without = |pattern: &str| {
         let is_selected = |case: &Case| !cases::glob::matches(pattern, &case.id);
-        let mut results = results(&UP_TO_ARCHIVE, |case| is_selected(case).then_some(Verdict::Pass));
+        let mut results =
+            results(&UP_TO_ARCHIVE, |case| is_selected(case).then_some(Verdict::Pass));
         results.profiles = run::assess(&results, &*SUITE, is_selected);
         results.profiles.retain(|profile| profile.verdict == Conformant);
         Vec::from_iter(results.profiles.into_iter().map(|profile| profile.profile))
@@ -330,7 +331,7 @@ fn screen_over_udp(retried: usize) -> String {
 
     let mut node = Implementation::named("node");
     node.wire_command = CommandLine::parse("node").ok();
-    results.coverage = vec![Coverage::of(&node, &Vec::from_iter(&*SUITE), &results)];
+    results.coverage = vec![Coverage::of(&node, &Vec::from_iter(&*SUITE), &[], &results)];
     console::render(&results)
 }
 

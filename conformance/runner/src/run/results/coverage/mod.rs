@@ -48,11 +48,48 @@ pub struct Coverage {
     /// The command that plays the remaining timelines.
     #[serde(skip)]
     pub rest: Option<Invocation>,
+    /// The related test cases that the patterns have left out, if the node could run any.
+    #[serde(skip)]
+    pub related: Option<Related>,
+}
+
+/// Test cases that check the same requirements as the selected cases.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Related {
+    /// The number of those cases.
+    pub count: usize,
+    /// The command that runs them together with the selected cases.
+    pub command: Invocation,
+}
+
+impl Related {
+    fn of(implementation: &Implementation, cases: &[&Case], results: &Results) -> Option<Self> {
+        let profiles = claimed_profiles(implementation, results);
+        // A reference node leaves the timelines to its adapter.
+        let plays_timelines = implementation.reference.is_none() && implementation.target.is_none();
+        let can_run = |case: &&&Case| {
+            case.applies_to(profiles)
+                && implementation.offers(case.needs)
+                && (case.needs == Needs::Wire || !implementation.options.is_sealed)
+                && (case.timeline().is_none() || plays_timelines)
+        };
+        let count = cases.iter().filter(can_run).count();
+
+        let mut command = Invocation::of(implementation, Task::WholeRun);
+        command.options.adds_related = true;
+        (count > 0).then_some(Self { count, command })
+    }
 }
 
 impl Coverage {
-    /// Accounts for the `selected` test cases, once `results` has its verdicts.
-    pub fn of(implementation: &Implementation, selected: &[&Case], results: &Results) -> Self {
+    /// Accounts for the `selected` test cases and the `related` cases that were left out, once
+    /// `results` has its verdicts.
+    pub fn of(
+        implementation: &Implementation,
+        selected: &[&Case],
+        related: &[&Case],
+        results: &Results,
+    ) -> Self {
         let name = &implementation.name;
         let outcomes =
             Vec::from_iter(results.outcomes.iter().filter(|outcome| outcome.involves(name)));
@@ -64,6 +101,7 @@ impl Coverage {
             implementation: name.clone(),
             selected: outcomes.len() + absent.len(),
             partly_checked: partly_checked(&outcomes),
+            related: Related::of(implementation, related, results),
             ..Self::default()
         };
         let mut unplayed = coverage.count_outcomes(&outcomes);
@@ -114,8 +152,7 @@ impl Coverage {
         results: &Results,
     ) -> Vec<&'a str> {
         let name = &implementation.name;
-        let claim = results.claims.iter().find(|claim| claim.implementation == *name);
-        let profiles = claim.map_or(&implementation.profiles, |claim| &claim.profiles);
+        let profiles = claimed_profiles(implementation, results);
         let is_planned = |case: &Case| match case.timeline() {
             Some(_) => results.timelines.get(name).is_none_or(|ids| ids.contains(&case.id)),
             None => implementation.transport != Transport::Mixed || case.needs == Needs::Cluster,
@@ -143,6 +180,12 @@ impl Coverage {
     pub fn missed(&self) -> usize {
         self.not_started + self.skipped_but_supported
     }
+}
+
+/// An adapter can replace the default profiles, so the claim of the run comes first.
+fn claimed_profiles<'a>(implementation: &'a Implementation, results: &'a Results) -> &'a [String] {
+    let claim = results.claims.iter().find(|claim| claim.implementation == implementation.name);
+    claim.map_or(&implementation.profiles, |claim| &claim.profiles)
 }
 
 /// Returns the requirements that have a clause without a case, and whose own cases have passed.
