@@ -148,10 +148,10 @@ final class KeyValues {
     }
 
     /** Like {@link #getAll}, but leaves out the values that are JSON null or have another type. */
-    <T> Map<String, T> getAllReadable(String prefix, Function<Entry, @Nullable T> reader) {
+    <T> Map<String, T> getAllReadable(String prefix, TypedReader<T> reader) {
         Map<String, T> found = new TreeMap<>();
         getAll(prefix, Function.identity()).forEach((key, entry) -> {
-            T value = ValueMapper.readOrNull(entry, reader);
+            T value = reader.readOrNull(entry);
             if (value != null) {
                 found.put(key, value);
             }

@@ -13,6 +13,7 @@ import mumbai.gossip.protocol.State;
 import mumbai.gossip.protocol.Status;
 import mumbai.gossip.protocol.Status.MemberStatus;
 import mumbai.gossip.runtime.UdpNode;
+import mumbai.gossip.values.ValueMapper;
 import mumbai.gossip.wire.Address;
 import org.jspecify.annotations.Nullable;
 

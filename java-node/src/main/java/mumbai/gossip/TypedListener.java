@@ -1,16 +1,14 @@
 package mumbai.gossip;
 
-import java.util.function.Function;
 import mumbai.gossip.protocol.Event;
 import mumbai.gossip.wire.Entry;
-import org.jspecify.annotations.Nullable;
 
 /** Converts the values of changes for a listener that has asked for a type. */
 final class TypedListener<T> implements ChangeListener<Event.KeyChanged> {
     private final ChangeListener<ValueChange<T>> listener;
-    private final Function<Entry, @Nullable T> reader;
+    private final TypedReader<T> reader;
 
-    TypedListener(ChangeListener<ValueChange<T>> listener, Function<Entry, @Nullable T> reader) {
+    TypedListener(ChangeListener<ValueChange<T>> listener, TypedReader<T> reader) {
         this.listener = listener;
         this.reader = reader;
     }
@@ -20,7 +18,7 @@ final class TypedListener<T> implements ChangeListener<Event.KeyChanged> {
         Entry after = change.after();
         T newValue = null;
         try {
-            newValue = after == null ? null : reader.apply(after);
+            newValue = reader.read(after);
         } catch (ValueTypeException e) {
             listener.unreadable(e);
             if (!e.isUnhandled()) {
@@ -29,7 +27,7 @@ final class TypedListener<T> implements ChangeListener<Event.KeyChanged> {
         }
 
         // An old value of another type must not hide the write that corrects it.
-        T oldValue = ValueMapper.readOrNull(change.before(), reader);
+        T oldValue = reader.readOrNull(change.before());
         listener.changed(
                 new ValueChange<>(change.key(), oldValue, newValue, after == null ? null : after.sourceNode()));
     }

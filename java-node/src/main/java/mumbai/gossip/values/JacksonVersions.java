@@ -1,4 +1,4 @@
-package mumbai.gossip;
+package mumbai.gossip.values;
 
 import com.fasterxml.jackson.annotation.JsonProperty;
 import tools.jackson.databind.cfg.PackageVersion;

@@ -1,4 +1,4 @@
-package mumbai.gossip;
+package mumbai.gossip.values;
 
 import java.io.IOException;
 import java.io.InputStream;

@@ -1,4 +1,4 @@
-package mumbai.gossip;
+package mumbai.gossip.values;
 
 import java.time.Month;
 import tools.jackson.databind.MapperFeature;

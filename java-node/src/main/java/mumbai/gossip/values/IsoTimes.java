@@ -1,4 +1,4 @@
-package mumbai.gossip;
+package mumbai.gossip.values;
 
 import com.fasterxml.jackson.annotation.JsonFormat;
 import java.time.DateTimeException;

@@ -1,4 +1,4 @@
-package mumbai.gossip;
+package mumbai.gossip.values;
 
 import java.util.List;
 import org.jspecify.annotations.Nullable;

@@ -1,4 +1,4 @@
-package mumbai.gossip;
+package mumbai.gossip.values;
 
 import org.jspecify.annotations.Nullable;
 import tools.jackson.databind.cfg.MapperConfig;

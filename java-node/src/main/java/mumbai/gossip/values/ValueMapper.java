@@ -1,11 +1,8 @@
-package mumbai.gossip;
-
-import static java.util.Objects.requireNonNull;
+package mumbai.gossip.values;
 
 import java.math.BigDecimal;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.function.Function;
 import mumbai.gossip.wire.CanonicalJson;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Json;
@@ -40,7 +37,7 @@ import tools.jackson.databind.util.TokenBuffer;
  * every digit, and {@link #copy} then checks each number of the resulting tree. Typed reads use the application's
  * mapper if there is one, whereas untyped reads always use the default mapper.
  */
-final class ValueMapper {
+public final class ValueMapper {
     /** Prices and ids have at most this many digits, while the expansion of a double is longer. */
     private static final int MAX_DECIMAL_DIGITS = 34;
 
@@ -130,7 +127,7 @@ final class ValueMapper {
     }
 
     /** {@code custom} is the application's mapper, or null for the default. */
-    ValueMapper(@Nullable ObjectMapper custom) {
+    public ValueMapper(@Nullable ObjectMapper custom) {
         JacksonVersions.check();
         this.custom = custom == null
                 ? null
@@ -146,7 +143,7 @@ final class ValueMapper {
      *
      * @throws RefusedException if JSON cannot represent the value
      */
-    JsonNode toJson(@Nullable Object value) throws RefusedException {
+    public JsonNode toJson(@Nullable Object value) throws RefusedException {
         if (value == null) {
             return NullNode.instance;
         }
@@ -246,29 +243,11 @@ final class ValueMapper {
     }
 
     /**
-     * Returns a function that reads an entry's value as a type, or throws
-     * {@link ValueTypeException}.
+     * Returns a reader of values as a type.
      *
      * @throws IllegalArgumentException if the type depends on Jackson 2
      */
-    <T> Function<Entry, @Nullable T> reader(java.lang.reflect.Type type) {
-        ObjectReader reader = readerFor(requireNonNull(type, "type"));
-        return entry -> {
-            try {
-                return reader.readValue(entry.valueText());
-            } catch (JacksonException e) {
-                String remedy =
-                        ModuleAdvice.after(e).map(advice -> "; " + advice).orElse("");
-                throw new ValueTypeException(entry.key(), type.getTypeName(), e.getOriginalMessage() + remedy, e);
-            } catch (Exception e) {
-                // Jackson does not wrap what the application's deserializer throws for the top level of a value.
-                // In Kotlin, that can be a checked exception too.
-                throw new ValueTypeException(entry.key(), type.getTypeName(), e.toString(), e);
-            }
-        };
-    }
-
-    private ObjectReader readerFor(java.lang.reflect.Type type) {
+    public ObjectReader readerFor(java.lang.reflect.Type type) {
         try {
             return custom == null ? Default.reader(type) : custom.readerFor(custom.constructType(type));
         } catch (Jackson2Guard.Refusal e) {
@@ -278,22 +257,22 @@ final class ValueMapper {
         }
     }
 
-    /** Applies a {@link #reader}, and returns null for a missing entry or a value of another type. */
-    static <T> @Nullable T readOrNull(@Nullable Entry entry, Function<Entry, @Nullable T> reader) {
-        try {
-            return entry == null ? null : reader.apply(entry);
-        } catch (ValueTypeException _) {
-            return null;
+    /** Says why a reader has failed, and what to do if that is known. */
+    public static String explain(Exception failure) {
+        if (!(failure instanceof JacksonException e)) {
+            return failure.toString();
         }
+        return e.getOriginalMessage()
+                + ModuleAdvice.after(e).map(advice -> "; " + advice).orElse("");
     }
 
     /** Returns a value as maps, lists, strings, numbers and booleans, which is the same on every node. */
-    static @Nullable Object untyped(@Nullable Entry entry) {
+    public static @Nullable Object untyped(@Nullable Entry entry) {
         return entry == null ? null : Default.UNTYPED.readValue(entry.valueText());
     }
 
     /** Returns a JSON object as a map of untyped values. */
-    static Map<String, @Nullable Object> toMap(JsonNode object) {
+    public static Map<String, @Nullable Object> toMap(JsonNode object) {
         return Default.reader(JSON_OBJECT.getType()).readValue(CanonicalJson.bytes(object));
     }
 }

@@ -1,4 +1,4 @@
-package mumbai.gossip;
+package mumbai.gossip.values;
 
 import java.util.List;
 import java.util.function.Consumer;

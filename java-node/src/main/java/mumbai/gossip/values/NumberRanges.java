@@ -1,4 +1,4 @@
-package mumbai.gossip;
+package mumbai.gossip.values;
 
 import java.math.BigDecimal;
 import java.math.BigInteger;
