@@ -23,18 +23,21 @@ import org.jspecify.annotations.Nullable;
 final class CleanStop {
     private final NodeState node;
     private final Ticker ticker;
-    /** Set if the node decides by itself when to leave. */
-    private @Nullable Stop stop;
 
     CleanStop(NodeState node, Ticker ticker) {
         this.node = node;
         this.ticker = ticker;
     }
 
-    /** Makes the node leave by itself within {@code timeout} milliseconds. */
+    /** Makes a node that is handing off leave by itself within {@code timeout} milliseconds. */
     void leaveWithin(long timeout, boolean needsProgress) {
+        if (!(node.shutdown instanceof Shutdown.HandingOff(Handoff handoff, Stop stop))) {
+            return;
+        }
+
         if (stop == null) {
             stop = new Stop(node.mono());
+            node.shutdown = new Shutdown.HandingOff(handoff, stop);
             // Without any confirmation, such a stop ends at overtime, and the queue must have been sent by then.
             beginFirstRound(needsProgress ? Math.min(timeout, Stop.OVERTIME_AFTER) : timeout);
         }
@@ -51,19 +54,26 @@ final class CleanStop {
         node.broadcast.chooseStopPace(node.mono(), timeout);
     }
 
+    /** Returns whether the node has left, or will leave by itself. */
     boolean isRequested() {
-        return stop != null;
+        return node.hasLeft() || stop() != null;
+    }
+
+    private @Nullable Stop stop() {
+        return node.shutdown instanceof Shutdown.HandingOff handingOff ? handingOff.stop() : null;
     }
 
     /** Returns when the next round can begin, or the stop may be over. */
     Mono due() {
         Mono nextRound = node.handoff().map(Handoff::nextRound).orElse(node.flushes.overdue());
+        Stop stop = stop();
         Mono stopEnds = stop == null ? Mono.NEVER : stop.wake(node.mono());
         return nextRound.isAfter(node.mono()) ? nextRound.min(stopEnds) : stopEnds;
     }
 
     /** Leaves if a stop has been requested and is over. */
     void leaveIfStopped() {
+        Stop stop = stop();
         if (stop == null) {
             return;
         }
@@ -76,6 +86,7 @@ final class CleanStop {
 
     /** Records a new entry from a version 0 node. */
     void onLegacyWrite() {
+        Stop stop = stop();
         if (stop != null) {
             stop.onLegacyWrite(node.mono());
         }
@@ -108,7 +119,7 @@ final class CleanStop {
     /** Begins the handoff (MGP1-REC-010). */
     void confirmEntries() {
         if (node.shutdown instanceof Shutdown.Running) {
-            node.shutdown = new Shutdown.HandingOff(newHandoff());
+            node.shutdown = new Shutdown.HandingOff(newHandoff(), /* stop= */ null);
         }
         node.handoff().ifPresent(handoff -> handoff.setRoundsNeeded(node.pendingWrites.roundsNeeded()));
     }
@@ -120,6 +131,7 @@ final class CleanStop {
 
     /** Returns whether a staying member has yet to confirm an entry. It may never do so, so a stop can give up. */
     private boolean awaitsWitness() {
+        Stop stop = stop();
         boolean hasGivenUp = stop != null && stop.hasGivenUp(node.mono());
         return !hasGivenUp && node.witnesses.awaited().findAny().isPresent() && node.members.hasStayingLiveMember();
     }
