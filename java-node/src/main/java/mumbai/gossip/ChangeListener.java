@@ -32,7 +32,8 @@ public interface ChangeListener<T> {
     /**
      * Reports that this listener fell more than 10,000 changes behind. In place of the oldest changes, it
      * then gets one change for each of their keys or members, so it still ends with the node's view.
-     * The default implementation logs a warning.
+     * Changes that arrive while reads wait for a loading node do not count. The default implementation
+     * logs a warning.
      *
      * @param changes how many changes were merged
      */

@@ -69,7 +69,7 @@ final class KeyValues {
     }
 
     boolean delete(String key) {
-        awaitKey(key);
+        lifecycle.awaitRead(requireNonNull(key, "key"));
         return lifecycle.write((machine, now) -> QueuedWrites.delete(machine, now, key), () -> enqueueDeletion(key));
     }
 
@@ -106,13 +106,8 @@ final class KeyValues {
     /** Returns the entry of a key, or null. A miss waits for a loading node. */
     @Nullable
     Entry get(String key) {
-        awaitKey(key);
+        lifecycle.awaitRead(requireNonNull(key, "key"));
         return peek(key);
-    }
-
-    private void awaitKey(String key) {
-        requireNonNull(key, "key");
-        lifecycle.awaitRead(() -> peek(key) != null);
     }
 
     /** Never waits. It reads the queue first, because a start moves entries from the queue to the node. */
@@ -127,7 +122,7 @@ final class KeyValues {
     /** Returns the converted entries whose keys start with a prefix, sorted by key. It waits for a loading node. */
     <T extends @Nullable Object> Map<String, T> getAll(String prefix, Function<Entry, T> convert) {
         requireNonNull(prefix, "prefix");
-        lifecycle.awaitRead(() -> false);
+        lifecycle.awaitRead(/* key= */ null);
         return peekAll(prefix, convert);
     }
 

@@ -18,7 +18,7 @@ final class Waiters {
      * Waits until a condition holds, the time is up, or the caller is interrupted. The caller keeps
      * its interrupt.
      *
-     * @param condition must take no lock, because the node's thread checks it too
+     * @param condition must be quick, because the node's thread checks it too
      */
     void await(BooleanSupplier condition, Duration timeout) {
         long begin = System.nanoTime();

@@ -7,6 +7,7 @@ import java.util.WeakHashMap;
 import mumbai.gossip.protocol.Event;
 import mumbai.gossip.protocol.Flush;
 import mumbai.gossip.protocol.Machine;
+import mumbai.gossip.protocol.ReadPlan;
 import mumbai.gossip.protocol.Status;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.RefusedException;
@@ -29,6 +30,16 @@ final class PrivateOps {
         ObjectNode json = JsonNodeFactory.instance.objectNode();
         machine.endFlush(FLUSHES.remove(machine)).forEach(json.putArray("unconfirmed")::add);
         return json;
+    }
+
+    static ObjectNode read(Machine machine, Request request) throws AdapterException {
+        String key = request.json().hasNonNull("key") ? request.text("key") : null;
+        ObjectNode json = JsonNodeFactory.instance.objectNode();
+        return switch (machine.planRead(key, request.now())) {
+            case ReadPlan.Answer _, ReadPlan.Guess _ -> json.put("read", "answer");
+            case ReadPlan.Wait(long until) -> json.put("read", "wait").put("until", until);
+            case ReadPlan.Fail _ -> json.put("read", "fail");
+        };
     }
 
     static ObjectNode takeStored(Machine machine) {
