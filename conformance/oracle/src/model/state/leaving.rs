@@ -7,7 +7,7 @@ use super::me::Me;
 use super::members::Members;
 use super::probes::Probe;
 use super::store::Store;
-use crate::model::freedoms::{KEEP_ROUNDS, OLD_VERSIONS, OMIT_REPLACED_WRITE};
+use crate::model::freedoms::{KEEP_ROUNDS, OLD_VERSIONS, OMIT_DIGITS, OMIT_REPLACED_WRITE};
 use crate::model::observation::{Message, Sent};
 use crate::model::stored::Stored;
 use crate::model::time::{NEVER, Time};
@@ -21,6 +21,8 @@ const FEW_WRITES: usize = 10;
 pub struct Leaving {
     /// The writes that the node has to broadcast again before it leaves.
     writes: BTreeMap<String, Stored>,
+    /// The digests of all entries that the node has written, including its automatic writes.
+    written: BTreeSet<u64>,
     /// The last write and its time, until a member answers a probe that was sent at that time or
     /// later.
     unacknowledged: Option<(Stored, Time)>,
@@ -62,6 +64,14 @@ impl Leaving {
         OLD_VERSIONS.allows(self.handed_off.contains(&entry.digest))
     }
 
+    /// Whether a request may omit the digit below which the node holds these entries. Only a stop
+    /// makes the node behind an adapter wait. The node decides whose confirmation counts, so each of
+    /// its writes can be unconfirmed.
+    pub fn may_omit_digit(&self, entries: &[&Stored]) -> bool {
+        let has_write = entries.iter().any(|entry| self.written.contains(&entry.digest));
+        OMIT_DIGITS.allows(self.is_stopping() && has_write)
+    }
+
     /// The writes that the node still has to get acknowledged.
     pub fn open_writes(&self, store: &Store) -> impl Iterator<Item = &Stored> {
         self.writes.values().filter(|entry| OMIT_REPLACED_WRITE.allows(store.holds(entry)))
@@ -95,10 +105,16 @@ impl Leaving {
 
     /// Notes a write of the application.
     pub fn note_write(&mut self, me: &Me, entry: &Stored) {
+        self.written.insert(entry.digest);
         self.unacknowledged = Some((entry.clone(), me.now()));
         if !KEEP_ROUNDS.allows(self.is_stopping()) {
             self.writes.insert(entry.key.to_string(), entry.clone());
         }
+    }
+
+    /// Notes a write that the node has made of its own accord, and need not repeat.
+    pub fn note_automatic_write(&mut self, entry: &Stored) {
+        self.written.insert(entry.digest);
     }
 
     /// Notes that a member has shown that it holds all of the node's writes.

@@ -371,6 +371,7 @@ impl Node {
     /// WRITE, for an entry of [`Node::own_writes`]. The caller updates the store.
     pub fn note_own_write(&mut self, entry: &Stored) {
         self.registrations.note_write(entry);
+        self.leaving.note_automatic_write(entry);
     }
 
     /// Forgets what TICK forgets.
