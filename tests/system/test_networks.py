@@ -6,12 +6,12 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable
-from itertools import count
 from pathlib import Path
 
 import pytest
 
 from support import LANGUAGES, PATIENCE, node_commands, require
+from support.hosts import Host, Switch, outside, run
 from support.namespaces import run_isolated
 
 # With these, a node that others ignore warns after six seconds instead of thirty.
@@ -19,43 +19,6 @@ FAST = [
     "--gossip-interval-ms=200", "--suspect-timeout-ms=700", "--failure-timeout-ms=1200", "--verify-timeout-ms=400",
     "--reconnect-interval-ms=2000", "--sync-interval-ms=2000",
 ]  # fmt: skip
-_numbers = count(1)
-
-
-def run(*command: str) -> None:
-    subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
-
-
-class Host:
-    """A network namespace."""
-
-    def __init__(self, name: str) -> None:
-        self.space = f"{next(_numbers)}-{name}"
-        run("ip", "netns", "add", self.space)
-        self.ip("link", "set", "lo", "up")
-
-    def ip(self, *arguments: str) -> None:
-        run("ip", "-n", self.space, *arguments)
-
-    def call(self, *command: str) -> None:
-        run("ip", "netns", "exec", self.space, *command)
-
-    def connect(self, switch: Switch, device: str, *addresses: str) -> None:
-        port = f"p{next(_numbers)}"
-        self.ip("link", "add", device, "type", "veth", "peer", "name", port, "netns", switch.space)
-        switch.ip("link", "set", port, "master", "bridge", "up")
-        self.ip("link", "set", device, "up")
-        for address in addresses:
-            self.ip("address", "add", address, "dev", device, *(["nodad"] if ":" in address else []))
-
-
-class Switch(Host):
-    """Connects hosts."""
-
-    def __init__(self) -> None:
-        super().__init__("switch")
-        self.ip("link", "add", "bridge", "type", "bridge")
-        self.ip("link", "set", "bridge", "up")
 
 
 class Cluster:
@@ -106,12 +69,6 @@ def wait_for(missing: Callable[[], list[str]]) -> list[str]:
     while (left := missing()) and time.monotonic() < end:
         time.sleep(0.2)
     return left
-
-
-def outside(switch: Switch, last: int, *more: str) -> Host:
-    host = Host(f"host-{last}")
-    host.connect(switch, "eth0", f"10.0.0.{last}/24", f"fd00::{last}/64", *more)
-    return host
 
 
 def behind_nat(switch: Switch, last: int, *, is_published: bool) -> Host:
