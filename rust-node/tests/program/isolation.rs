@@ -198,8 +198,8 @@ async fn an_agent_that_restarts_during_a_partition_keeps_serving_what_its_partne
     let _follow = list.follow(&partner, &[]);
     list.becomes("[a:1 b:1]").await;
 
-    // The partner confirms a deletion, but it is cut off too.
-    assert!(agent.says("delete", &["api/a", "--force"]).contains("stored on this agent only"));
+    // The partner's confirmation counts, although the partner is cut off too.
+    assert_eq!(agent.says("delete", &["api/a", "--force", "--wait"]), "");
     assert!(agent.command("delete", &["api/b", "--force"]).output().unwrap().status.success());
     list.becomes("[]").await;
     until("nothing is left to wait for", async || {

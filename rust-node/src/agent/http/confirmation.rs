@@ -57,10 +57,7 @@ pub(super) async fn respond(shared: &Shared, key: String, wait: Wait) -> Respons
     };
 
     let begin = move |machine: &mut Machine, now| machine.begin_flush_of(now, &key);
-    let is_flushed = shared.node.flush_with(begin, timeout).await.is_ok();
-    // The peers on the smaller side of a partition cannot pass the write on either.
-    let condition = shared.directory.condition().await;
-    if is_flushed && !condition.is_ok_and(|condition| condition.is_partitioned) {
+    if shared.node.flush_with(begin, timeout).await.is_ok() {
         ([(PREFERENCE_APPLIED, CONFIRMATION)], stored()).into_response()
     } else {
         unconfirmed()
