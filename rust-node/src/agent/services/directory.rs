@@ -104,7 +104,9 @@ impl Directory {
 
     /// Says why a key has no visible entry, if it ever had one.
     pub(crate) async fn explain(&self, key: &str) -> Result<Option<String>, NodeError> {
-        let stored = self.node.stored_entry(key).await?;
+        let wanted = key.to_owned();
+        let stored =
+            self.node.call(move |machine, _| machine.stored_entry(&wanted).cloned()).await?;
         let now = unix_seconds();
         let instance = self.current().await?.catalog.instance(key, now);
 
