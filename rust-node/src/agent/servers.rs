@@ -2,7 +2,7 @@
 
 use std::future::pending;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,13 +41,15 @@ pub(super) fn check(settings: &Settings) -> Result<(), CliError> {
 struct Listeners {
     http: Option<(TcpListener, Access)>,
     dns: Option<Sockets>,
+    advertised_ip: IpAddr,
     timeouts: Timeouts,
 }
 
 impl Listeners {
     async fn bind(settings: &Settings, config: &Config) -> Result<Self, CliError> {
         let timeouts = Timeouts::new(settings.isolation_timeout(), &config.parameters);
-        let mut listeners = Self { http: None, dns: None, timeouts };
+        let advertised_ip = config.address.ip().to_canonical();
+        let mut listeners = Self { http: None, dns: None, advertised_ip, timeouts };
         if let Some((address, access)) = settings.http()? {
             let failure =
                 |error| CliError::failure(format!("cannot serve HTTP at {address}: {error}"));
@@ -74,7 +76,7 @@ impl Listeners {
             return Ok((agent, lines));
         }
 
-        let directory = Directory::start(Arc::clone(node), id, self.timeouts);
+        let directory = Directory::start(Arc::clone(node), id, self.advertised_ip, self.timeouts);
         if let Some((listener, access)) = self.http {
             access.follow_files(warn);
             let lease = settings.lease();

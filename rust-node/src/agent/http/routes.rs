@@ -493,7 +493,7 @@ mod tests {
         node.try_set("x", 1.into()).await.unwrap();
 
         let timeouts = Timeouts::new(Duration::ZERO, &Default::default());
-        let directory = Directory::start(Arc::clone(&node), "a", timeouts);
+        let directory = Directory::start(Arc::clone(&node), "a", node.local_addr().ip(), timeouts);
         let shared = Shared::new(Arc::clone(&node), directory, Duration::ZERO).await.unwrap();
         let [full, read_only] = ["f", "r"].map(|letter| token(&letter.repeat(16)));
         let access = Access::new(Some(&full), Some(&read_only)).unwrap();

@@ -100,7 +100,8 @@ mod tests {
         node.loaded().await.unwrap();
 
         let timeouts = crate::agent::services::Timeouts::new(Duration::ZERO, &Default::default());
-        let directory = Directory::start(Arc::clone(&node), "old", timeouts);
+        let directory =
+            Directory::start(Arc::clone(&node), "old", node.local_addr().ip(), timeouts);
         let mut shared = Shared::new(node, directory, Duration::ZERO).await.unwrap();
 
         shared.serves_since -= LOADING;

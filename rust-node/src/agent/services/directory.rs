@@ -7,6 +7,7 @@
 //! maintenance* while it has a permanent value without an address.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,8 +45,8 @@ pub(crate) struct Directory {
 
 impl Directory {
     /// Starts following the node on the caller's runtime.
-    pub(crate) fn start(node: Arc<Node>, id: &str, timeouts: Timeouts) -> Self {
-        let tracker = Tracker::new(Arc::clone(&node), id, timeouts);
+    pub(crate) fn start(node: Arc<Node>, id: &str, ip: IpAddr, timeouts: Timeouts) -> Self {
+        let tracker = Tracker::new(Arc::clone(&node), id, ip, timeouts);
         let directory =
             Self { node, tracker: Arc::new(Mutex::new(tracker)), deferred: Arc::default() };
 

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::{self, Discriminant};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -61,6 +62,8 @@ pub(super) enum Need {
 pub(super) struct Tracker {
     node: Arc<Node>,
     pub(super) id: String,
+    /// The IP address that the node advertises.
+    ip: IpAddr,
     events: Subscription<Event>,
     timeouts: Timeouts,
     pub(super) catalog: Catalog,
@@ -77,11 +80,12 @@ pub(super) struct Tracker {
 }
 
 impl Tracker {
-    pub(super) fn new(node: Arc<Node>, id: &str, timeouts: Timeouts) -> Self {
+    pub(super) fn new(node: Arc<Node>, id: &str, ip: IpAddr, timeouts: Timeouts) -> Self {
         Self {
             events: node.subscribe().limit(MAX_EVENTS),
             node,
             id: id.to_owned(),
+            ip,
             timeouts,
             catalog: Catalog::new(id),
             notes: NoteIndex::default(),
@@ -195,11 +199,12 @@ impl Tracker {
     async fn survey(&mut self) -> Result<(), NodeError> {
         let is_loaded = self.node.is_loaded().await?;
         let diagnostics = self.node.diagnostics().await?;
+        let ip = self.ip;
         let timeouts = self.timeouts;
         let read = self.node.call(move |machine, now| {
             // Advance the clock first, so that the silences are current.
             machine.tick(now);
-            (Peer::list(machine, timeouts), machine.take_changes(), machine.started())
+            (Peer::list(machine, ip, timeouts), machine.take_changes(), machine.started())
         });
         let (mut peers, journal, started) = read.await?;
         self.apply_journal(journal);

@@ -2,7 +2,9 @@
 //!
 //! Silence looks the same whether a peer has crashed or the network has failed. When most peers
 //! fall silent at once, a partition is by far the likelier cause, and their services are probably
-//! still running.
+//! still running. But a peer on a *reachable host* has crashed or exited, as a pool of workers does
+//! all at once. A host is reachable if this agent, or an ALIVE peer that answers, has its IP
+//! address. Loopback does not count, so that a cluster on one machine can stand in for a real one.
 //!
 //! An *outage* is a set of peers that were lost together. [`Connectivity`] has four states:
 //!
@@ -15,6 +17,7 @@
 //!   once all hosts of the outage are retired.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use mumbai_gossip::protocol::{Machine, Parameters};
@@ -43,6 +46,9 @@ impl Timeouts {
 #[derive(Debug, Clone)]
 pub(super) struct Peer {
     pub(super) id: String,
+    /// `None` on loopback.
+    host: Option<IpAddr>,
+    is_on_reachable_host: bool,
     pub(super) state: State,
     pub(super) silence: Duration,
     /// When the peer started, in Unix milliseconds by its own clock.
@@ -58,12 +64,14 @@ pub(super) struct Peer {
 }
 
 impl Peer {
-    pub(super) fn list(machine: &Machine, timeouts: Timeouts) -> Vec<Self> {
+    pub(super) fn list(machine: &Machine, own_ip: IpAddr, timeouts: Timeouts) -> Vec<Self> {
         let one_way = machine.one_way_members();
         let unreached = machine.unreached_members();
-        let peer = |(address, member): (_, MemberStatus)| Self {
+        let peer = |(address, member): (SocketAddr, MemberStatus)| Self {
             is_unanswering: machine.is_unanswering(address, member.silence),
             id: member.id,
+            host: Some(address.ip()).filter(|ip| !ip.is_loopback()),
+            is_on_reachable_host: false,
             state: member.state,
             silence: member.silence,
             started: member.updated,
@@ -72,6 +80,7 @@ impl Peer {
             is_unreached: unreached.contains(&address),
         };
         let mut peers: Vec<_> = machine.members().map(peer).collect();
+        mark_reachable_hosts(&mut peers, own_ip);
 
         // In a large rack, each agent gets so few PINGs that it would wait too long for a majority.
         // Even with this shortcut, it can take about 20 seconds to notice that it is not heard.
@@ -88,35 +97,63 @@ impl Peer {
         peers
     }
 
-    /// Whether the peer has become DEAD recently, without announcing its departure.
+    /// Whether a silence of this peer can be the network's fault.
+    fn may_be_cut_off(&self) -> bool {
+        !self.has_departed && !self.is_on_reachable_host
+    }
+
+    /// Whether the peer has become DEAD recently, and may only be cut off.
     fn has_just_died(&self, together: Duration) -> bool {
-        self.state == State::Dead && !self.has_departed && self.silence <= 3 * together
+        self.state == State::Dead && self.may_be_cut_off() && self.silence <= 3 * together
+    }
+}
+
+fn mark_reachable_hosts(peers: &mut [Peer], own_ip: IpAddr) {
+    // An agent that cannot send still hears some peers for a while, but reaches none of their hosts.
+    let is_answering =
+        |peer: &&Peer| peer.state == State::Alive && !peer.is_unanswering && !peer.is_unreached;
+    let mut reachable = hosts(peers.iter().filter(is_answering));
+    reachable.insert(own_ip);
+
+    for peer in peers {
+        peer.is_on_reachable_host = peer.host.is_some_and(|host| reachable.contains(&host));
     }
 }
 
 /// The peers that were lost together, and when their services stop being retained.
 #[derive(Debug)]
 pub(super) struct Outage {
-    /// Each peer's id, and the time of its return. A peer that has just returned stays in the
-    /// outage, or all traffic would go to the first peer that returns.
-    pub(super) peers: BTreeMap<String, Option<Instant>>,
+    /// By id. A peer that has just returned stays in the outage, or all traffic would go to the
+    /// first peer that returns.
+    pub(super) peers: BTreeMap<String, LostPeer>,
     deadline: Instant,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct LostPeer {
+    /// Kept here, because the member list forgets a DEAD peer. A note does not name the address.
+    host: Option<IpAddr>,
+    returned: Option<Instant>,
 }
 
 impl Outage {
     /// Follows the peers' returns. Returns whether most peers are still missing.
-    fn update(&mut self, alive: &BTreeSet<&str>, now: Instant, recovery: Duration) -> bool {
-        for (id, returned) in &mut self.peers {
-            if !alive.contains(id.as_str()) {
+    fn update(&mut self, alive: &[&Peer], now: Instant, recovery: Duration) -> bool {
+        let alive_ids = ids(alive.iter().copied());
+        for (id, LostPeer { returned, .. }) in &mut self.peers {
+            if !alive_ids.contains(id.as_str()) {
                 *returned = None;
             } else if returned.is_none() {
                 *returned = Some(now);
             }
         }
-        self.peers.retain(|_, returned| returned.is_none_or(|since| now < since + recovery));
+        self.peers.retain(|_, peer| peer.returned.is_none_or(|since| now < since + recovery));
 
-        let missing = self.peers.values().filter(|returned| returned.is_none()).count();
-        missing > alive.len()
+        let reachable = hosts(alive.iter().copied());
+        let is_missing = |peer: &&LostPeer| {
+            peer.returned.is_none() && peer.host.is_none_or(|host| !reachable.contains(&host))
+        };
+        self.peers.values().filter(is_missing).count() > alive_ids.len()
     }
 }
 
@@ -140,8 +177,8 @@ impl Connectivity {
         // Outside an outage, a peer that does not answer is more likely behind one broken link.
         let is_unreached =
             |peer: &Peer| peer.is_unreached || (peer.is_unanswering && self.is_cut_off());
-        let alive =
-            ids(peers.iter().filter(|peer| peer.state == State::Alive && !is_unreached(peer)));
+        let alive: Vec<_> =
+            peers.iter().filter(|peer| peer.state == State::Alive && !is_unreached(peer)).collect();
         let unreached = unreached(peers, is_unreached, timeouts.together);
         let lost = &lost_together(peers, timeouts.together) | &unreached;
 
@@ -159,7 +196,9 @@ impl Connectivity {
             Self::Recovering { outage, until } => (outage, Some(until)),
         };
 
-        outage.peers.extend(lost.into_iter().map(|id| (id.to_owned(), None)));
+        for peer in peers.iter().filter(|peer| lost.contains(peer.id.as_str())) {
+            outage.peers.insert(peer.id.clone(), LostPeer { host: peer.host, returned: None });
+        }
         let until = until.unwrap_or(now + timeouts.recovery);
         let are_most_missing = outage.update(&alive, now, timeouts.recovery);
 
@@ -196,7 +235,9 @@ impl Connectivity {
         }
 
         if let Self::Partitioned(outage) = self {
-            outage.peers.extend(unknown().map(|(id, _)| ((*id).to_owned(), None)));
+            for (id, _) in unknown() {
+                outage.peers.entry((*id).to_owned()).or_default();
+            }
         }
     }
 
@@ -228,6 +269,10 @@ fn ids<'a>(peers: impl Iterator<Item = &'a Peer>) -> BTreeSet<&'a str> {
     peers.map(|peer| peer.id.as_str()).collect()
 }
 
+fn hosts<'a>(peers: impl Iterator<Item = &'a Peer>) -> BTreeSet<IpAddr> {
+    peers.filter_map(|peer| peer.host).collect()
+}
+
 /// The ids of the peers that do not hear this agent, if it is mute. They fall silent one by one, and
 /// the first may do so before the agent knows that it is mute.
 fn unreached(
@@ -244,13 +289,14 @@ fn unreached(
 /// One DEAD peer is enough while the rest are SUSPECT. Waiting for all of them would drop the
 /// services of the first peers for a moment.
 fn lost_together(peers: &[Peer], together: Duration) -> BTreeSet<&str> {
-    let crashed = peers.iter().filter(|peer| peer.state == State::Dead && !peer.has_departed);
+    let crashed = peers.iter().filter(|peer| peer.state == State::Dead && peer.may_be_cut_off());
     let Some(latest) = crashed.map(|peer| peer.silence).min() else { return BTreeSet::new() };
 
     // Peers that fell silent much earlier count neither as lost nor toward the majority.
     let present = || peers.iter().filter(|peer| peer.silence <= latest + together);
     let staying = ids(present().filter(|peer| peer.state == State::Alive));
-    let silent = present().filter(|peer| !peer.has_departed && peer.silence + together >= latest);
+    let silent =
+        present().filter(|peer| peer.may_be_cut_off() && peer.silence + together >= latest);
     let lost = &ids(silent) - &staying;
 
     let was_majority = 2 * lost.len() > ids(present()).len();
@@ -267,9 +313,13 @@ pub(super) mod tests {
     use super::*;
 
     /// Peers from a text such as `a7 b0`, where the number is the silence in seconds. A `-` in
-    /// front marks a peer that has departed.
+    /// front marks a peer that has departed. `a7@1` is on host 1, the agent is on host 0, and the
+    /// other peers are on loopback.
     pub(in crate::agent::services) fn peers(text: &str) -> Vec<Peer> {
+        let ip = |host: &str| IpAddr::from([10, 0, 0, host.parse().unwrap()]);
         let peer = |word: &str| {
+            let host = word.split_once('@').map(|(_, host)| ip(host));
+            let word = word.split('@').next().unwrap();
             let (id, silence) = word.trim_start_matches('-').split_at(1);
             let silence = Duration::from_secs(silence.parse().unwrap());
             // These are the default timeouts.
@@ -281,6 +331,8 @@ pub(super) mod tests {
             let has_departed = word.starts_with('-');
             Peer {
                 id: id.into(),
+                host,
+                is_on_reachable_host: false,
                 state,
                 silence,
                 started: 0,
@@ -290,7 +342,10 @@ pub(super) mod tests {
                 is_unanswering: false,
             }
         };
-        text.split_whitespace().map(peer).collect()
+
+        let mut peers: Vec<_> = text.split_whitespace().map(peer).collect();
+        mark_reachable_hosts(&mut peers, ip("0"));
+        peers
     }
 
     fn timeouts() -> Timeouts {
@@ -311,7 +366,7 @@ pub(super) mod tests {
 
     #[test]
     fn losing_most_peers_together_is_a_partition() {
-        for peers in ["a7 b5 c20", "a7 b7 c0"] {
+        for peers in ["a7 b5 c20", "a7 b7 c0", "a7@1 b5@1 c0@0"] {
             let state = after(&[(0, peers)]);
             assert!(state.is_cut_off(), "{peers}");
             assert_eq!(retained(&state), "ab", "{peers}");
@@ -321,15 +376,18 @@ pub(super) mod tests {
     #[test]
     fn other_losses_are_not_a_partition() {
         for peers in [
-            "",                // No peers.
-            "a7",              // A single peer.
-            "a7 a9",           // One peer at two addresses.
-            "a7 b7 c0 d0",     // Only half of the peers.
-            "a7 b20",          // One after the other.
-            "a4 b5",           // None is DEAD yet.
-            "a7 -b7",          // One of two has left.
-            "a30 b30 -c7 -d7", // Half of the peers have left since.
-            "a7 a0 b7 b0",     // Both are back at new addresses.
+            "",                      // No peers.
+            "a7",                    // A single peer.
+            "a7 a9",                 // One peer at two addresses.
+            "a7 b7 c0 d0",           // Only half of the peers.
+            "a7 b20",                // One after the other.
+            "a4 b5",                 // None is DEAD yet.
+            "a7 -b7",                // One of two has left.
+            "a30 b30 -c7 -d7",       // Half of the peers have left since.
+            "a7 a0 b7 b0",           // Both are back at new addresses.
+            "a7@0 b7@0",             // On the agent's own host.
+            "a7@1 b7@1 c0@1",        // Beside an ALIVE peer.
+            "a30@1 b30@2 c7@0 d7@0", // Half of the peers have exited since.
         ] {
             assert_matches!(after(&[(0, peers)]), Connectivity::Connected, "{peers}");
         }
@@ -402,6 +460,16 @@ pub(super) mod tests {
             state.forget(|_| true);
             assert!(!state.next(&[], Instant::now(), timeouts).is_cut_off(), "{second}");
         }
+    }
+
+    #[test]
+    fn a_partition_ends_when_the_hosts_return_and_their_other_peers_get_time_to_follow() {
+        let lost = "a7@1 b7@1 c7@1 d7@1";
+        let state = after(&[(0, lost), (70, "a0@1")]);
+        assert!(!state.is_cut_off());
+        assert_eq!(retained(&state), "abcd");
+
+        assert!(after(&[(0, lost), (70, "a0@1"), (80, "a0@1")]).outage().is_none());
     }
 
     #[test]

@@ -8,10 +8,16 @@ use std::mem;
 use std::net::SocketAddr;
 
 use super::*;
+use mumbai_gossip::Config;
 use network::{Network, host};
 
 /// The time between two surveys, in milliseconds.
 const STEP: u64 = 500;
+
+/// The address of the n-th node. Each host has three nodes.
+fn address(n: usize) -> SocketAddr {
+    SocketAddr::new(host(n / 3).ip(), [9100, 9101, 9102][n % 3])
+}
 
 /// A cluster in which each node has registered its id. Its first nodes are the agents of one rack.
 struct Rack {
@@ -26,8 +32,10 @@ impl Rack {
         let mut net = Network::new(seed);
         for n in 0..nodes {
             let id = format!("node-{n}");
-            net.join(n, &id);
-            net.call(host(n), |node, now| node.register_leased(now, &id, &1.into(), 15_000))
+            let mut config = Config::new(&id, address(n));
+            config.seeds = vec![address(0)];
+            net.start(config, 0);
+            net.call(address(n), |node, now| node.register_leased(now, &id, &1.into(), 15_000))
                 .unwrap();
             net.run(30);
         }
@@ -43,7 +51,7 @@ impl Rack {
 
         let now = self.start + Duration::from_millis(self.net.now);
         for (n, agent) in self.agents.iter_mut().enumerate() {
-            let peers = Peer::list(self.net.machine(host(n)), timeouts);
+            let peers = Peer::list(self.net.machine(address(n)), address(n).ip(), timeouts);
             *agent = mem::take(agent).next(&peers, now, timeouts);
         }
     }
@@ -54,19 +62,19 @@ impl Rack {
             self.agents[n].outage().is_some_and(|outage| outage.peers.contains_key(id))
         };
         let outside = (self.agents.len()..self.net.addresses().len()).map(|n| format!("node-{n}"));
-        outside.clone().any(|id| self.net.machine(host(n)).is_hidden(&id))
+        outside.clone().any(|id| self.net.machine(address(n)).is_hidden(&id))
             && !outside.clone().all(|id| is_lost(&id))
     }
 }
 
 /// Cuts all traffic out of a rack with `SIZE` nodes, but not into it.
 fn cannot_send<const SIZE: usize>(from: SocketAddr, to: SocketAddr) -> bool {
-    from < host(SIZE) && to >= host(SIZE)
+    from < address(SIZE) && to >= address(SIZE)
 }
 
 #[test]
 fn a_rack_that_cannot_send_keeps_all_instances_and_is_cut_off_until_it_heals() {
-    let mut rack = Rack::new(6, 30, 1);
+    let mut rack = Rack::new(6, 30, 2);
     rack.net.cut = cannot_send::<6>;
 
     let mut cut_off = [false; 6];
