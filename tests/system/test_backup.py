@@ -1,62 +1,140 @@
-"""Runs the backup and restore commands of docs/deploy.md."""
+"""Runs the commands of docs/deploy.md that back up, restore and recover a state directory."""
 
 import json
-import re
+import os
 import shutil
 import signal
 import subprocess
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
 
-from support import ROOT, get, require, wait_until
+import pytest
+
+from support import free_port, get, require, require_root, run, wait_until
+from support.backups import paste, recipes, write_large_state
 from support.site import Site
 
 ENTRIES = {"a b/é?": 'two "quoted"\nlines \\', "object": {"port": [80, None]}}
+SERVICE_USER = 65532
+# The first copy lacks the journal and fails, as it does if a snapshot replaces that journal meanwhile.
+FAILS_ONCE = """
+cp() { command cp "$@"; test -e failed || { touch failed partial/stale; rm partial/journal.*; return 1; }; }
+"""
 
 
-def test_a_backup_restores_a_running_cluster_a_lost_one_and_a_separate_one(site: Site) -> None:
-    require("jq", "curl")
-    port = site.agents[0][1]
-    section = (ROOT / "docs/deploy.md").read_text().split("\n## Back up and restore\n")[1].split("\n## ")[0]
-    section = section.replace("/var/lib/mumbai-gossip", "state").replace("localhost:7100", f"127.0.0.1:{port}")
-    back_up, separate, roll_back = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
+class Agent:
+    """An agent with a state directory, and the manual's commands for it."""
 
-    def start(state: str, *options: str) -> None:
-        site.start("agent", site.node, "run", "--id=a", f"--http={port}", f"--state-dir={state}", *options)
-        wait_until("the agent is ready", lambda: get(site.url(0, "/ready")))
+    def __init__(self, site: Site) -> None:
+        require("jq", "curl")
+        self.site = site
+        self.state = site.directory / "state"
+        self._port = site.agents[0][1]
+        self._staging_port = free_port()
 
-    def run(*arguments: str) -> None:
-        subprocess.run([site.node, *arguments, f"--http={port}"], check=True)
+    def start(self, *options: str, wrapper: tuple[str, ...] = ()) -> None:
+        settings = ["--id=a", f"--http={self._port}", "--state-dir=state", *options]
+        self.site.start("agent", *wrapper, self.site.node, "run", *settings)
+        wait_until("the agent is ready", lambda: get(self.site.url(0, "/ready")))
 
-    def wait_for_snapshot(key: str) -> None:
-        wait_until("the state is saved", lambda: f'"{key}"' in (site.directory / "state/state.json").read_text())
+    def command(self, *arguments: str) -> None:
+        run(self.site.node, *arguments, f"--http={self._port}")
 
-    start("state")
-    run("set", "registered", "1", "--register")
-    run("set", "deleted", "1")
-    run("delete", "deleted")
+    def keys(self) -> object:
+        return json.loads(get(self.site.url(0, "/keys")))
+
+    def adapted(self, commands: str) -> str:
+        commands = commands.replace("/var/lib/mumbai-gossip", str(self.state))
+        return commands.replace("localhost:7100", f"127.0.0.1:{self._port}").replace(" 7101", f" {self._staging_port}")
+
+    def paste(self, commands: str) -> subprocess.CompletedProcess[str]:
+        return paste(self.adapted(commands), self.site.directory)
+
+    def start_staging(self) -> None:
+        separate, _ = recipes("Roll keys back")
+        self.site.start(
+            "staging", "sh", "-c", self.adapted(separate).replace("mumbai-gossip", f"exec {self.site.node}")
+        )
+        wait_until("the backup is open", lambda: get(f"http://127.0.0.1:{self._staging_port}/ready"))
+
+
+@pytest.fixture
+def tmp_path() -> Iterator[Path]:
+    """Replaces pytest's directory, which another user may not enter."""
+    with tempfile.TemporaryDirectory() as directory:
+        Path(directory).chmod(0o755)
+        yield Path(directory)
+
+
+@pytest.fixture
+def agent(site: Site) -> Agent:
+    """A running agent that has `ENTRIES` only in its journal. Its directory is a link, as under systemd."""
+    agent = Agent(site)
+    write_large_state(site.directory / "private/state")
+    agent.state.symlink_to("private/state")
+    agent.start("--set=deleted=1", "--register=registered=1")
+    agent.command("delete", "deleted")
     for key, value in ENTRIES.items():
-        run("set", key, json.dumps(value))
-    wait_for_snapshot("object")
-    subprocess.run(["sh", "-ec", back_up], cwd=site.directory, check=True)
+        agent.command("set", key, json.dumps(value))
+    return agent
 
-    run("delete", "registered")
-    run("delete", "object")
-    run("set", "a b/é?", "changed")
-    subprocess.run(["sh", "-ec", roll_back], cwd=site.directory, check=True)
-    assert json.loads(get(site.url(0, "/keys"))) == ENTRIES
 
-    # The journal of a killed node follows a later snapshot, so it must not be applied to the
-    # backup.
-    run("set", "later", "1")
-    wait_for_snapshot("later")
-    run("delete", "object")
-    site.stop("agent", signal.SIGKILL)
-    shutil.copy(site.directory / "backup.json", site.directory / "state/state.json")
-    start("state")
-    assert json.loads(get(site.url(0, "/keys"))) == ENTRIES
+def back_up(agent: Agent, prelude: str = "") -> Path:
+    commands, _ = recipes("Back up and restore")
+    assert agent.paste(prelude + commands).returncode == 0
+    backup = agent.site.directory / "backup"
+    assert '"object"' not in (backup / "state.json").read_text()
+    return backup
 
-    site.stop("agent")
-    (site.directory / "staging").mkdir()
-    subprocess.run(["sh", "-ec", separate], cwd=site.directory, check=True)
-    shutil.move(site.directory / "state.json", site.directory / "staging")
-    start("staging", "--cluster=staging")
-    assert json.loads(get(site.url(0, "/keys"))) == ENTRIES
+
+def test_a_failed_copy_is_repeated_and_never_becomes_the_backup(agent: Agent) -> None:
+    commands, _ = recipes("Back up and restore")
+    assert agent.paste('cp() { command cp "$@"; return 1; }\n' + commands).returncode != 0
+    assert not (agent.site.directory / "backup").exists()
+
+    backup = back_up(agent, FAILS_ONCE)
+    assert list(backup.glob("journal.*"))
+    assert not (backup / "stale").exists()
+
+
+@pytest.mark.privileged
+def test_a_node_without_root_starts_with_the_backup_that_root_has_restored(agent: Agent) -> None:
+    require_root()
+    require("setpriv")
+    back_up(agent)
+    # After a restart, this deletion is in a journal that continues the backup's journals.
+    agent.site.stop("agent", signal.SIGKILL)
+    agent.start()
+    agent.command("delete", "object")
+    agent.site.stop("agent", signal.SIGKILL)
+    os.chown(agent.state, SERVICE_USER, SERVICE_USER)
+
+    _, restore = recipes("Back up and restore")
+    assert agent.paste(restore).returncode == 0
+
+    # That user may have no access to the checkout.
+    agent.site.node = str(shutil.copy(agent.site.node, agent.site.directory))
+    agent.start(wrapper=("setpriv", f"--reuid={SERVICE_USER}", f"--regid={SERVICE_USER}", "--clear-groups"))
+    assert agent.keys() == ENTRIES
+
+
+def test_a_rollback_writes_the_backups_values_and_stops_at_a_refused_write(agent: Agent) -> None:
+    back_up(agent)
+    agent.start_staging()
+    _, roll_back = recipes("Roll keys back")
+
+    # The store is full, so it refuses the first key, but would accept the second.
+    agent.command("delete", "a b/é?")
+    agent.command("set", "object", "1")
+    agent.site.stop("agent")
+    agent.start("--max-entries=1")
+    refused = agent.paste(roll_back)
+    assert refused.returncode != 0
+    assert "stopped at a%20b" in refused.stdout
+    assert agent.keys() == {"object": 1}
+
+    agent.site.stop("agent")
+    agent.start("--set=newer=1")
+    assert agent.paste(roll_back).returncode == 0
+    assert agent.keys() == {**ENTRIES, "newer": 1}

@@ -11,6 +11,7 @@ import os
 import pathlib
 import re
 import secrets
+import shutil
 import signal
 import subprocess
 import tempfile
@@ -21,6 +22,7 @@ import pytest
 import yaml
 
 from support import ROOT, node_commands, require, require_root
+from support.backups import paste, recipes, write_large_state
 from support.namespaces import run_isolated
 
 # What Kubernetes writes for the pods of the namespace `default`.
@@ -248,17 +250,29 @@ class ManifestPod(Pod):
             connection.close()
 
 
-def manifest():
-    """The pods of deploy/kubernetes start, are updated, and come back after all have crashed."""
+def read_manifest():
+    """The specifications of the StatefulSet and of its headless service."""
     documents = list(yaml.safe_load_all((ROOT / "deploy/kubernetes/mumbai-gossip.yaml").read_text()))
     specification = next(it["spec"] for it in documents if it["kind"] == "StatefulSet")
     headless = next(it["spec"] for it in documents if it["metadata"]["name"] == specification["serviceName"])
+    return specification, headless
+
+
+def create_secret():
+    """A directory with the files of the Secret, and its two tokens."""
     directory = pathlib.Path(tempfile.mkdtemp())
     (directory / "cluster.key").write_text(subprocess.run([*commands["rust"], "keygen"], check=True, capture_output=True, text=True).stdout)
     token = secrets.token_hex()
     (directory / "http-token").write_text(token)
     read_token = secrets.token_hex()
     (directory / "http-read-token").write_text(read_token)
+    return directory, token, read_token
+
+
+def manifest():
+    """The pods of deploy/kubernetes start, are updated, and come back after all have crashed."""
+    specification, headless = read_manifest()
+    directory, token, read_token = create_secret()
     service, pods = Service(specification["serviceName"], GATEWAY), {}
 
     def start(*numbers):
@@ -295,6 +309,50 @@ def manifest():
         assert status == 200 and json.loads(text) == "mumbai", f"{pods[number].name} has lost an entry: {status} {text}"
 
 
+# Stands in for kubectl. The ephemeral container's first copy fails halfway.
+KUBECTL = """
+kubectl() {
+  test "$1" = exec || return 0
+  test -e failed || { touch failed; echo torn; return 1; }
+  until test "$1" = --; do shift; done
+  shift
+  "$@"
+}
+"""
+
+
+def backup():
+    """The manual's commands copy a pod's latest writes, and restore them after its volume is lost."""
+    specification, _ = read_manifest()
+    directory, token, _ = create_secret()
+    service = Service(specification["serviceName"], GATEWAY)
+
+    def start():
+        pod = ManifestPod(service, specification["template"]["spec"], 0, directory)
+        service.publish(pod)
+        pod.wait_until_ready()
+        return pod
+
+    write_large_state(directory / "state/0")
+    pod = start()
+    pod.execute("set", "city", "mumbai")
+    (back_up,) = recipes("Back up a pod")
+    assert paste(KUBECTL + back_up.replace("/proc/1/root/state", str(pod.directory)), directory).returncode == 0
+    assert "city" not in json.loads((directory / "backup/state.json").read_text())["entries"]
+
+    pod.process.kill()
+    pod.process.wait()
+    shutil.rmtree(pod.directory)
+    pod = start()
+
+    separate, roll_back = recipes("Roll keys back")
+    staging = Process(["sh", "-c", f"cd {directory}\n" + separate.replace("mumbai-gossip", commands["rust"][0])])
+    staging.wait_for("the backup is open", lambda: staging.has_logged("serving http"))
+    forwarded = roll_back.replace("localhost:7100", f"{pod.address}:7100")
+    assert paste(forwarded, directory, MUMBAI_GOSSIP_HTTP_TOKEN=token).returncode == 0
+    assert json.loads(pod.execute("get")) == {"city": "mumbai"}
+
+
 SCENARIOS = {
     "cold start, Rust first": lambda: cold_start("rust", "java"),
     "cold start, Java first": lambda: cold_start("java", "python"),
@@ -302,6 +360,7 @@ SCENARIOS = {
     "rolling update": rolling_update,
     "two halves": two_halves,
     "the manifest": manifest,
+    "backup": backup,
 }
 
 
@@ -316,6 +375,6 @@ def run_scenario(name, node_commands):
 @pytest.mark.privileged
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_pods_find_each_other_and_keep_their_entries(name):
-    require("dnsmasq", "nsenter")
+    require("dnsmasq", "nsenter", "jq", "curl")
     require_root()
     run_isolated(run_scenario, name, node_commands())
