@@ -185,9 +185,10 @@ class Startup:
 
     def _previous_run(self, state_file: StateFile | None, has_other_seed: Callable[[], bool]) -> Snapshot | None:
         if self._runtime is not None:
+            remembered = self._runtime.machine.snapshot()
             if state_file is not None and self._runtime.state_file is not None:
-                state_file.continue_from(self._runtime.state_file)
-            return self._runtime.machine.snapshot()
+                state_file.continue_from(self._runtime.state_file, remembered)
+            return remembered
 
         snapshot = state_file.read(has_other_seed) if state_file else None
         if state_file and snapshot:

@@ -1,5 +1,6 @@
 """The format of `state.json`."""
 
+import codecs
 import json
 import math
 from collections.abc import Iterable
@@ -14,6 +15,8 @@ from ..parameters import ConfigError
 
 # The field `journal` needs no new version, so release 0.2.0 can open the file.
 _VERSION = 1
+# How the file begins in UTF-16, which Windows PowerShell writes. Other zero bytes can come from a crash of the host.
+_UTF_16 = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, b"{\0", b"\0{")
 
 
 class Damaged(Exception):
@@ -85,6 +88,8 @@ def _checked_fields(path: str, data: bytes, own_cluster: str) -> dict[str, Any]:
 def _describe_damage(data: bytes) -> str:
     if not data:
         return "the file is empty"
+    if data.startswith(_UTF_16):
+        return "the file is UTF-16; save it as UTF-8"
     try:
         _DECODER.decode(data.decode("utf-8-sig"))
     except (ValueError, RecursionError) as why:
