@@ -95,11 +95,7 @@ final class CleanStop {
     /** Begins to wait for those of this node's own entries that have no witness now. */
     Flush beginFlush() {
         node.witnesses.review(node.members);
-        List<Entry> own = node.witnesses
-                .unconfirmed(Doubt.values())
-                .filter(entry -> entry.sourceNode().equals(node.config.nodeId()))
-                .toList();
-        return node.flushes.begin(own, node.mono());
+        return node.flushes.begin(node.mono());
     }
 
     /** Keeps rounds going for as long as a running node has an overdue flush. */

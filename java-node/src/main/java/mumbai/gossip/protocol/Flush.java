@@ -1,33 +1,34 @@
 package mumbai.gossip.protocol;
 
-import java.util.List;
+import java.util.HashMap;
 import java.util.Map;
-import java.util.concurrent.ConcurrentHashMap;
 import mumbai.gossip.wire.Entry;
 
-/** The writes that one caller of {@link Machine#beginFlush} waits for. */
+/** The writes that one caller of {@link Machine#beginFlush} waits for. {@link Flushes} explains their numbers. */
 public final class Flush {
-    /** From then on, the node repeats the entries in rounds. */
+    /** The number of the last of them. */
+    final long last;
+    /** From then on, the node repeats them in rounds. */
     final Mono overdue;
-    /** The entries that no peer has shown yet, by key. */
-    private final Map<String, Entry> awaited = new ConcurrentHashMap<>();
+    /** Those that the store has replaced or dropped since the flush began, by key. Later flushes do not await them. */
+    final Map<String, Entry> replaced = new HashMap<>();
+    /** How many of them no peer has shown yet. */
+    private volatile int missing;
 
-    Flush(List<Entry> entries, Mono overdue) {
+    Flush(long last, int missing, Mono overdue) {
+        this.last = last;
+        this.missing = missing;
         this.overdue = overdue;
-        entries.forEach(entry -> awaited.put(entry.key(), entry));
     }
 
     /** Returns whether peers have shown all of the writes. Any thread may ask. */
     public boolean isDone() {
-        return awaited.isEmpty();
+        return missing == 0;
     }
 
-    /** Records that a peer holds an entry. It need not be the latest, or a steady writer would starve the flush. */
-    void onShown(Entry entry) {
-        awaited.computeIfPresent(entry.key(), (_, written) -> written.beats(entry) ? written : null);
-    }
-
-    List<String> awaitedKeys() {
-        return awaited.keySet().stream().sorted().toList();
+    /** Records that a peer has shown one of the writes. */
+    @SuppressWarnings("NonAtomicVolatileUpdate") // Only one thread writes it at a time.
+    void countShown() {
+        missing--;
     }
 }

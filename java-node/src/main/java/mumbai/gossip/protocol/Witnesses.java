@@ -73,9 +73,21 @@ final class Witnesses {
         SKIPPED
     }
 
-    /** It keeps the entry's path, because a whole store can be unconfirmed, and hashing it would stall the node. */
+    /**
+     * It keeps the entry's path, because a whole store can be unconfirmed, and hashing it would stall the node.
+     *
+     * @param number the entry's place in the backlog of {@link Flushes}
+     */
     @SuppressWarnings("ArrayRecordComponent") // These records are never compared.
-    private record Unconfirmed(Entry entry, byte[] path, Doubt doubt) {
+    private record Unconfirmed(Entry entry, byte[] path, Doubt doubt, long number) {
+        Unconfirmed with(Doubt reason) {
+            return new Unconfirmed(entry, path, reason, number);
+        }
+
+        Unconfirmed withNumber(long place) {
+            return new Unconfirmed(entry, path, doubt, place);
+        }
+
         /** Returns the first digits of the path. */
         String digits(int length) {
             String digits = Store.digit(path, 0);
@@ -142,18 +154,32 @@ final class Witnesses {
 
     /** Marks an entry as unconfirmed, unless the store has dropped it. */
     void doubt(Entry entry, Doubt doubt) {
-        if (isHeld(entry)) {
-            // This records the epoch of an entry that has just arrived.
-            track(entry.key());
-            unconfirmed.put(entry.key(), new Unconfirmed(entry, Sha256.of(entry.key()), doubt));
+        if (!isHeld(entry)) {
+            return;
         }
+
+        Unconfirmed pending = unconfirmed.get(entry.key());
+        if (pending == null) {
+            addUnconfirmed(entry, Sha256.of(entry.key()), doubt);
+        } else {
+            unconfirmed.put(entry.key(), pending.with(doubt));
+        }
+    }
+
+    private void addUnconfirmed(Entry entry, byte[] path, Doubt doubt) {
+        // This records the epoch of an entry that has just arrived.
+        track(entry.key());
+        unconfirmed.put(entry.key(), new Unconfirmed(entry, path, doubt, flushes.onDoubt(entry)));
     }
 
     /** Forgets an entry that the store has replaced or dropped. */
     void forget(String key) {
         trackedByKey.remove(key);
         unshared.remove(key);
-        unconfirmed.remove(key);
+        Unconfirmed replaced = unconfirmed.remove(key);
+        if (replaced != null) {
+            flushes.onReplaced(replaced.entry(), replaced.number());
+        }
     }
 
     boolean isUnconfirmed(Entry entry) {
@@ -175,6 +201,18 @@ final class Witnesses {
     /** Returns the entries that a peer may still confirm. */
     Stream<Entry> awaited() {
         return unconfirmed(Doubt.WRITTEN, Doubt.ORPHANED, Doubt.MISSING);
+    }
+
+    /** Returns the sorted keys that a flush still waits for. */
+    List<String> awaitedKeys(Flush flush) {
+        if (flush.isDone()) {
+            return List.of();
+        }
+
+        Stream<String> held = unconfirmed.values().stream()
+                .filter(pending -> pending.number() <= flush.last)
+                .map(pending -> pending.entry().key());
+        return Stream.concat(held, flush.replaced.keySet().stream()).sorted().toList();
     }
 
     /**
@@ -218,8 +256,8 @@ final class Witnesses {
             boolean isOrphaned = tracked != null && areGone(tracked.holders(), staying);
             if (witness != null && (isOrphaned || isUnconfirmed(entry))) {
                 addHolder(entry.key(), witness);
-            } else if (isOrphaned) {
-                unconfirmed.putIfAbsent(entry.key(), new Unconfirmed(entry, path, Doubt.ORPHANED));
+            } else if (isOrphaned && !isUnconfirmed(entry)) {
+                addUnconfirmed(entry, path, Doubt.ORPHANED);
             }
         });
     }
@@ -367,7 +405,7 @@ final class Witnesses {
     private void markMissing(Entry entry) {
         Unconfirmed pending = unconfirmed.get(entry.key());
         if (pending != null && pending.doubt() == Doubt.ORPHANED) {
-            unconfirmed.put(entry.key(), new Unconfirmed(entry, pending.path(), Doubt.MISSING));
+            unconfirmed.put(entry.key(), pending.with(Doubt.MISSING));
         }
     }
 
@@ -428,8 +466,16 @@ final class Witnesses {
         if (isHeld(entry)) {
             addHolder(entry.key(), peer);
         }
-        if (!peer.isJunior) {
-            flushes.onShown(entry);
+        if (peer.isJunior) {
+            return;
+        }
+
+        flushes.onShown(entry);
+        Unconfirmed pending = unconfirmed.get(entry.key());
+        if (pending != null && entry.beats(pending.entry())) {
+            // This node has skipped the later entry. That entry ends the waiting flushes, but is no witness.
+            flushes.onConfirmed(pending.number());
+            unconfirmed.put(entry.key(), pending.withNumber(flushes.onDoubt(pending.entry())));
         }
     }
 
@@ -448,6 +494,7 @@ final class Witnesses {
         unshared.remove(key);
         Unconfirmed confirmed = unconfirmed.remove(key);
         if (confirmed != null) {
+            flushes.onConfirmed(confirmed.number());
             flushes.onShown(confirmed.entry());
         }
     }
