@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
+import java.io.RandomAccessFile;
 import java.net.DatagramSocket;
 import java.net.InetAddress;
 import java.nio.file.FileAlreadyExistsException;
@@ -15,6 +16,7 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Set;
 import java.util.stream.IntStream;
 import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
 import mumbai.gossip.config.Parameter;
@@ -23,7 +25,11 @@ import mumbai.gossip.wire.Entry;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.condition.DisabledOnOs;
+import org.junit.jupiter.api.condition.OS;
 import org.junit.jupiter.api.io.TempDir;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.json.JsonMapper;
 
 /** What starts and stops do with a state directory that is damaged, removed or not writable. */
 @Timeout(value = 120, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
@@ -104,6 +110,39 @@ public class SavedStateTest {
         assertEquals(List.of("theirs"), savedKeys());
         node.setLocalData("own", 1);
         assertEquals(List.of("theirs", "own"), savedKeys());
+    }
+
+    @Test
+    @DisabledOnOs(OS.WINDOWS)
+    void aStalledDiskHoldsUpNeitherWritesNorPeersAndLosesNothingOnceItRecovers() throws Exception {
+        MumbaiGossipProtocol node = node(0, saving());
+        node.start();
+        MumbaiGossipProtocol job = node(0, GossipConfig.builder().seed("127.0.0.1", node.getLocalAddress().getPort()));
+        job.start();
+
+        // Opening a named pipe for writing blocks until the pipe has a reader.
+        Path journal = currentJournal(file().getParent());
+        assertEquals(0, new ProcessBuilder("mkfifo", journal.toString()).start().waitFor());
+        try (RecordedLog log = new RecordedLog(StateFile.class)) {
+            node.setLocalData("own", 1);
+            job.setLocalData("theirs", 1);
+            job.flush(PATIENCE);
+            while (!log.contains("is slow")) {
+                Thread.sleep(5);
+            }
+
+            try (var _ = new RandomAccessFile(journal.toFile(), "rw")) {
+                node.stop();
+            }
+            assertEquals(1, log.count("is slow"));
+        }
+        assertEquals(Set.of("own", "theirs"), Set.copyOf(savedKeys()));
+    }
+
+    /** Returns the journal that the snapshot in a directory names. */
+    private static Path currentJournal(Path directory) {
+        JsonNode state = JsonMapper.shared().readTree(directory.resolve("state.json"));
+        return directory.resolve("journal." + state.get("journal").longValue());
     }
 
     private List<String> savedKeys() throws IOException {

@@ -21,8 +21,8 @@ import mumbai.gossip.wire.Entry;
  * Appends the entries that a node stores to {@code journal.N}, where N is the number that the
  * latest snapshot names or is about to name. {@link JournalFiles} has the format and the replay.
  *
- * <p>A journal has a <em>gap</em> if it may lack an entry. Only a snapshot repairs that. The node
- * appends under its lock, so this class never holds its monitor during an fsync.
+ * <p>A journal has a <em>gap</em> if it may lack an entry. Only a snapshot repairs that. Writes
+ * wait for their appends, so this class never holds its monitor during an fsync.
  */
 final class Journal implements Closeable {
     private static final System.Logger LOGGER = new BackgroundLogger(Journal.class);
@@ -30,6 +30,9 @@ final class Journal implements Closeable {
     private final Path directory;
     private final JournalFiles files;
     private final DirectoryLock lock;
+    private final JournalQueue queue;
+    /** Keeps the batches in order. It is not this object's monitor, because a wait for that counts as appending. */
+    private final Object appending = new Object();
     /** The journals that have changed since their last fsync. Its monitor is held during a {@link #sync}. */
     private final Set<Path> unsynced = ConcurrentHashMap.newKeySet();
 
@@ -43,14 +46,15 @@ final class Journal implements Closeable {
     /** The bytes that were appended since {@link #beginSnapshot}. */
     private long bytes;
     /** Why the journal has a gap, or null. */
-    private IOException gap;
+    private Throwable gap;
 
     private boolean isClosed;
 
-    Journal(Path directory, DirectoryLock lock) {
+    Journal(Path directory, DirectoryLock lock, JournalQueue queue) {
         this.directory = directory;
         this.files = new JournalFiles(directory);
         this.lock = lock;
+        this.queue = queue;
     }
 
     /** Continues with the last journal of a previous run. */
@@ -66,9 +70,25 @@ final class Journal implements Closeable {
         return bytes;
     }
 
-    /** Adds entries with one write, after which they survive a crash of the process. A failure leaves a gap. */
-    synchronized void append(List<Entry> entries) {
-        if (entries.isEmpty() || isClosed) {
+    /** Appends the queued entries with one write, after which they survive a crash of the process. */
+    void appendQueued() {
+        synchronized (appending) {
+            JournalQueue.Batch batch = queue.beginAppend();
+            if (batch == null) {
+                return;
+            }
+
+            try {
+                append(batch);
+            } finally {
+                queue.endAppend(batch);
+            }
+        }
+    }
+
+    /** A failure leaves a gap. */
+    private synchronized void append(JournalQueue.Batch batch) {
+        if (isClosed) {
             return;
         }
 
@@ -80,11 +100,14 @@ final class Journal implements Closeable {
                 out = open();
             }
 
-            byte[] lines = JournalFiles.lines(entries).getBytes(StandardCharsets.UTF_8);
+            byte[] lines = JournalFiles.lines(batch.entries()).getBytes(StandardCharsets.UTF_8);
             out.write(lines);
             bytes += lines.length;
             unsynced.add(files.path(number));
-        } catch (IOException e) {
+            if (batch.hasOverflowed()) {
+                throw new IOException("the disk is too slow");
+            }
+        } catch (IOException | RuntimeException | OutOfMemoryError e) {
             gap = e;
         }
     }
@@ -132,7 +155,7 @@ final class Journal implements Closeable {
     }
 
     /** Returns why the journal has a gap, or null if it has none. */
-    synchronized IOException findGap() {
+    synchronized Throwable findGap() {
         if (out != null && !Files.exists(files.path(number))) {
             closeFile();
             gap = new IOException("the file was removed");
@@ -141,8 +164,8 @@ final class Journal implements Closeable {
     }
 
     /**
-     * Moves on to the journal that follows a snapshot. Nothing may be stored between this call and
-     * the snapshot.
+     * Moves on to the journal that follows a snapshot, which must be taken afterward. Replaying lines from
+     * before that snapshot does no harm if none is missing.
      *
      * @param isRetry whether the last snapshot has failed. Its journal then serves again, so that journals do not pile
      *     up, unless a gap would make an older line win against the new snapshot
@@ -184,6 +207,7 @@ final class Journal implements Closeable {
     @Override
     public synchronized void close() {
         isClosed = true;
+        queue.close();
         closeFile();
     }
 }

@@ -40,8 +40,6 @@ final class Sockets implements Closeable {
     private boolean hasSource;
 
     private long nextCheck = System.nanoTime();
-    /** The sender of the current datagram, if it wrote to another address of this host. Otherwise null. */
-    private String replyFromMainTo;
 
     /** Whether a socket lets another socket bind to its port. */
     private enum PortUse {
@@ -158,23 +156,18 @@ final class Sockets implements Closeable {
         return new Datagram(payload, Address.of(from), System.nanoTime(), isForOther);
     }
 
-    /** Makes replies leave from the socket that received this datagram, until {@link #answered}. */
-    void answering(Datagram datagram) {
-        replyFromMainTo = datagram.isForOther() ? datagram.source() : null;
-    }
-
-    /** Forgets the source of the last datagram, so that later datagrams to it leave from the advertised address. */
-    void answered() {
-        replyFromMainTo = null;
-    }
-
-    /** Sends a datagram. Returns its size, or 0 if the socket's buffer had no room. */
-    int send(byte[] datagram, String address) throws IOException {
+    /**
+     * Sends a datagram. Returns its size, or 0 if the socket's buffer had no room.
+     *
+     * @param cause the datagram that has caused it, or null. A reply leaves from the socket that received its request
+     */
+    int send(byte[] datagram, String address, Datagram cause) throws IOException {
         InetSocketAddress to = Address.socket(address);
         checkSource();
 
         boolean canUseAdvertised = advertised != null && hasSource && canReach(source, to.getAddress());
-        if (canUseAdvertised && !address.equals(replyFromMainTo)) {
+        boolean isReplyFromMain = cause != null && cause.isForOther() && address.equals(cause.source());
+        if (canUseAdvertised && !isReplyFromMain) {
             try {
                 return advertised.send(ByteBuffer.wrap(datagram), to);
             } catch (IOException _) {

@@ -8,6 +8,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
+import mumbai.gossip.protocol.Snapshot;
 import mumbai.gossip.protocol.State;
 import mumbai.gossip.protocol.Status;
 import mumbai.gossip.wire.Keyring;
@@ -55,9 +56,9 @@ final class Workers {
         startThread("keys", () -> followKeys(keyFile, status), () -> {});
     }
 
-    /** Syncs the journal, takes snapshots when they are due and after {@link #stop}, and then closes the file. */
-    void startState(StateFile stateFile, StateFile.Source state) {
-        startThread("journal", () -> syncJournal(stateFile), () -> {});
+    /** Keeps the journal, takes snapshots when they are due and after {@link #stop}, and then closes the file. */
+    void startState(StateFile stateFile, Supplier<Snapshot> state) {
+        startThread("sync", () -> syncJournal(stateFile), () -> {});
         stateThread = startThread("state", () -> keepState(stateFile, state), () -> {
             try (stateFile) {
                 stateFile.save(state);
@@ -66,6 +67,8 @@ final class Workers {
                 throw e;
             }
         });
+        // It does nothing else, because writes would time out behind an fsync or a snapshot.
+        startThread("journal", () -> appendJournal(stateFile), () -> {});
     }
 
     /** Returns why the save after {@link #stop} failed, or null. */
@@ -188,13 +191,19 @@ final class Workers {
         }
     }
 
+    private static void appendJournal(StateFile stateFile) {
+        while (stateFile.queue().awaitEntries()) {
+            stateFile.appendQueued();
+        }
+    }
+
     private void syncJournal(StateFile stateFile) throws InterruptedException {
         while (!ended.await(SYNC_PAUSE_MILLIS, TimeUnit.MILLISECONDS)) {
             stateFile.syncJournal();
         }
     }
 
-    private void keepState(StateFile stateFile, StateFile.Source state) throws IOException, InterruptedException {
+    private void keepState(StateFile stateFile, Supplier<Snapshot> state) throws IOException, InterruptedException {
         while (!ended.await(1, TimeUnit.SECONDS)) {
             stateFile.saveIfDue(state);
         }

@@ -1,5 +1,6 @@
 package mumbai.gossip.runtime;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -12,13 +13,16 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 import java.nio.file.attribute.PosixFilePermissions;
+import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
+import java.util.function.Supplier;
 import java.util.stream.Collectors;
 import mumbai.gossip.RecordedLog;
 import mumbai.gossip.protocol.Snapshot;
 import mumbai.gossip.wire.Entry;
+import mumbai.gossip.wire.RefusedException;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -33,10 +37,7 @@ class JournalTest {
             {"cluster":"","entries":{},"journal":8,"members":[],"updated":5,"version":1}""";
 
     private final Map<String, Entry> store = new TreeMap<>();
-    private final StateFile.Source source = action -> {
-        action.run();
-        return new Snapshot(5, List.of(), List.copyOf(store.values()));
-    };
+    private final Supplier<Snapshot> source = () -> new Snapshot(5, List.of(), List.copyOf(store.values()));
 
     @TempDir
     private Path folder;
@@ -57,9 +58,14 @@ class JournalTest {
     }
 
     private void write(String key, String value) throws Exception {
+        enqueue(key, value);
+        file.appendQueued();
+    }
+
+    private void enqueue(String key, String value) throws RefusedException {
         Entry entry = Entry.of(key, new StringNode(value), 6, "a", /* deleted= */ false, /* registered= */ false);
         store.put(key, entry);
-        file.append(List.of(entry));
+        file.queue().add(List.of(entry));
     }
 
     private static String line(String key, String value, int timestamp) {
@@ -177,6 +183,26 @@ class JournalTest {
         Files.delete(obstacle);
         file.saveIfDue(source);
         assertEquals(Map.of("k", "missed"), afterCrash());
+    }
+
+    @Test
+    void aSnapshotRepairsAnOverflowOfTheQueue() throws Exception {
+        enqueue("k", "queued");
+        file.queue().add(Collections.nCopies(JournalQueue.MAX_QUEUED_ENTRIES, store.get("k")));
+        enqueue("k", "dropped");
+
+        file.saveIfDue(source);
+        assertEquals(Map.of("k", "dropped"), afterCrash());
+    }
+
+    @Test
+    void anEntryThatIsStoredBetweenTheSwitchAndTheSnapshotIsNotUndoneByAnEarlierLine() throws Exception {
+        file.save(() -> {
+            assertDoesNotThrow(() -> write("k", "appended"));
+            assertDoesNotThrow(() -> enqueue("k", "queued"));
+            return source.get();
+        });
+        assertEquals(Map.of("k", "queued"), afterCrash());
     }
 
     @ParameterizedTest
