@@ -100,7 +100,7 @@ final class ExitHook {
         }
 
         long begin = System.nanoTime();
-        deliver(left, run::saveIfDue);
+        deliver(left, run::saveChanges);
         long spent = System.nanoTime() - begin;
 
         long before = lateNanosLeft.getAndAdd(-spent);

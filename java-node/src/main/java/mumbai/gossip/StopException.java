@@ -19,7 +19,7 @@ public final class StopException extends RuntimeException {
         this.keys = keys.toArray(String[]::new);
     }
 
-    /** The entries are unconfirmed, and the last save has failed. */
+    /** The entries are unconfirmed, and neither the last snapshot nor the journal has saved them. */
     static StopException unsaved(List<String> keys, Throwable cause) {
         return new StopException(
                 "recent writes are lost: no peer confirmed them, and the state could not be saved: "

@@ -42,7 +42,7 @@ public class SavedStateTest {
     @TempDir
     private Path folder;
 
-    /** Makes every further save fail, even for root, and returns the directory that is in the way. */
+    /** Makes every further snapshot fail, even for root, and returns the directory that is in the way. */
     public static Path obstructSaves(Path directory) throws IOException {
         while (true) {
             try {
@@ -51,6 +51,11 @@ public class SavedStateTest {
                 // A save is in progress.
             }
         }
+    }
+
+    /** Makes appends fail, if the journal that the snapshot names has no line yet. */
+    public static void obstructJournal(Path directory) throws IOException {
+        Files.createDirectory(currentJournal(directory));
     }
 
     @AfterEach
@@ -117,7 +122,9 @@ public class SavedStateTest {
     void aStalledDiskHoldsUpNeitherWritesNorPeersAndLosesNothingOnceItRecovers() throws Exception {
         MumbaiGossipProtocol node = node(0, saving());
         node.start();
-        MumbaiGossipProtocol job = node(0, GossipConfig.builder().seed("127.0.0.1", node.getLocalAddress().getPort()));
+        MumbaiGossipProtocol job = node(
+                0,
+                GossipConfig.builder().seed("127.0.0.1", node.getLocalAddress().getPort()));
         job.start();
 
         // Opening a named pipe for writing blocks until the pipe has a reader.
@@ -265,6 +272,7 @@ public class SavedStateTest {
         MumbaiGossipProtocol node = node(freePort(), saving());
         node.start();
         Path obstacle = obstructSaves(file().getParent());
+        obstructJournal(file().getParent());
         node.setLocalData("precious", 1);
 
         assertThrows(StopException.class, node::stop);
@@ -278,6 +286,26 @@ public class SavedStateTest {
     }
 
     @Test
+    void aFailedSnapshotIsNoErrorWhileTheJournalsHaveEveryEntry() throws Exception {
+        MumbaiGossipProtocol node = node(0, saving());
+        node.start();
+        obstructSaves(file().getParent());
+        try (RecordedLog log = new RecordedLog(StateFile.class)) {
+            node.setLocalData("first", 1);
+            node.stop();
+            node.start();
+            node.setLocalData("second", 1);
+            node.stop();
+            assertEquals(2, log.count("; the journal has the latest changes"));
+        }
+        assertEquals(List.of("first", "second"), savedKeys());
+
+        node.start();
+        Files.delete(currentJournal(file().getParent()));
+        assertThrows(StopException.class, node::stop);
+    }
+
+    @Test
     void aFailedSaveIsNoErrorIfAPeerHasConfirmedTheEntries() throws Exception {
         MumbaiGossipProtocol peer = node(0, GossipConfig.builder());
         peer.start();
@@ -285,6 +313,7 @@ public class SavedStateTest {
                 node(0, saving().seed("127.0.0.1", peer.getLocalAddress().getPort()));
         node.start();
         obstructSaves(file().getParent());
+        obstructJournal(file().getParent());
         node.setLocalData("k", 1);
 
         node.stop(PATIENCE);

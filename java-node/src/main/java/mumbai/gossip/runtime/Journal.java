@@ -12,10 +12,10 @@ import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 import java.time.Instant;
 import java.time.temporal.ChronoUnit;
+import java.util.Collection;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
-import mumbai.gossip.wire.Entry;
 
 /**
  * Appends the entries that a node stores to {@code journal.N}, where N is the number that the
@@ -36,6 +36,9 @@ final class Journal implements Closeable {
     /** The journals that have changed since their last fsync. Its monitor is held during a {@link #sync}. */
     private final Set<Path> unsynced = ConcurrentHashMap.newKeySet();
 
+    /** The journals that this node has replayed or written, and that no saved snapshot has replaced yet. */
+    private final Set<Long> own = ConcurrentHashMap.newKeySet();
+
     /** Whether a journal was created since the directory's last fsync. */
     private volatile boolean hasNewFile;
 
@@ -55,6 +58,15 @@ final class Journal implements Closeable {
         this.files = new JournalFiles(directory);
         this.lock = lock;
         this.queue = queue;
+    }
+
+    /** Takes over the journals whose entries the node has restored. */
+    void adopt(Collection<Long> numbers) {
+        own.addAll(numbers);
+    }
+
+    Set<Long> ownNumbers() {
+        return Set.copyOf(own);
     }
 
     /** Continues with the last journal of a previous run. */
@@ -123,6 +135,7 @@ final class Journal implements Closeable {
         }
         PrivateFiles.open(file, StandardOpenOption.CREATE, StandardOpenOption.WRITE, LinkOption.NOFOLLOW_LINKS)
                 .close();
+        own.add(number);
         hasNewFile = true;
         return Files.newOutputStream(file, StandardOpenOption.APPEND, LinkOption.NOFOLLOW_LINKS);
     }
@@ -130,6 +143,8 @@ final class Journal implements Closeable {
     /** Makes the appended entries survive a crash of the host. A failure leaves a gap. */
     void sync() {
         synchronized (unsynced) {
+            // An interrupted thread cannot use a channel.
+            boolean wasInterrupted = Thread.interrupted();
             for (Path file : List.copyOf(unsynced)) {
                 unsynced.remove(file);
                 sync(file);
@@ -138,6 +153,9 @@ final class Journal implements Closeable {
             if (hasNewFile) {
                 hasNewFile = false;
                 PrivateFiles.syncDirectory(directory);
+            }
+            if (wasInterrupted) {
+                Thread.currentThread().interrupt();
             }
         }
     }
@@ -156,7 +174,8 @@ final class Journal implements Closeable {
 
     /** Returns why the journal has a gap, or null if it has none. */
     synchronized Throwable findGap() {
-        if (out != null && !Files.exists(files.path(number))) {
+        boolean isAnyRemoved = own.removeIf(journal -> !Files.exists(files.path(journal)));
+        if (isAnyRemoved) {
             closeFile();
             gap = new IOException("the file was removed");
         }
@@ -169,9 +188,11 @@ final class Journal implements Closeable {
      *
      * @param isRetry whether the last snapshot has failed. Its journal then serves again, so that journals do not pile
      *     up, unless a gap would make an older line win against the new snapshot
+     * @return whether the earlier journals have a gap
      */
-    synchronized void beginSnapshot(boolean isRetry) throws IOException {
-        boolean isReused = isRetry && findGap() == null;
+    synchronized boolean beginSnapshot(boolean isRetry) throws IOException {
+        boolean hadGap = findGap() != null;
+        boolean isReused = isRetry && !hadGap;
         boolean hasLines = files.path(number).toFile().length() > 0;
         if (hasLines && !isReused) {
             Files.deleteIfExists(files.path(number + 1));
@@ -181,6 +202,7 @@ final class Journal implements Closeable {
         closeFile();
         bytes = 0;
         gap = null;
+        return hadGap;
     }
 
     /** Deletes the journals that a finished snapshot has replaced. */
@@ -188,6 +210,7 @@ final class Journal implements Closeable {
         try {
             for (long other : files.numbers()) {
                 if (other != number() && !lock.isReplaced()) {
+                    own.remove(other);
                     Files.deleteIfExists(files.path(other));
                 }
             }

@@ -61,7 +61,7 @@ final class Workers {
         startThread("sync", () -> syncJournal(stateFile), () -> {});
         stateThread = startThread("state", () -> keepState(stateFile, state), () -> {
             try (stateFile) {
-                stateFile.save(state);
+                stateFile.saveLast(state);
             } catch (Throwable e) {
                 lastSaveFailure = e;
                 throw e;

@@ -205,6 +205,21 @@ class JournalTest {
         assertEquals(Map.of("k", "queued"), afterCrash());
     }
 
+    @Test
+    void aFailedSnapshotIsRetriedOnlyAfterAPauseForTheBytesThatItWrote() throws Exception {
+        // The pause for a snapshot of this size lasts two minutes.
+        for (int i = 0; i < 22_000; i++) {
+            enqueue("k" + i, "x".repeat(500));
+        }
+        Files.delete(folder.resolve("state.json"));
+        Files.createDirectories(folder.resolve("state.json/obstacle"));
+        assertThrows(IOException.class, () -> file.saveIfDue(source));
+
+        file.saveIfDue(source);
+        assertEquals(1, file.failedSaves());
+        assertThrows(IOException.class, () -> file.save(source), "a stop does not pause");
+    }
+
     @ParameterizedTest
     @ValueSource(strings = {"state.json", "journal.9", "lock"})
     void aRemovedFileMakesASnapshotDue(String name) throws Exception {
