@@ -125,10 +125,6 @@ final class Journal implements Closeable {
     }
 
     private OutputStream open() throws IOException {
-        // After a backup was restored, the next journal can be a stale one, which a replay must not
-        // reach.
-        Files.deleteIfExists(files.path(number + 1));
-
         Path file = files.path(number);
         if (Files.isSymbolicLink(file)) {
             Files.delete(file);
@@ -190,14 +186,13 @@ final class Journal implements Closeable {
      *     up, unless a gap would make an older line win against the new snapshot
      * @return whether the earlier journals have a gap
      */
-    synchronized boolean beginSnapshot(boolean isRetry) throws IOException {
+    synchronized boolean beginSnapshot(boolean isRetry) {
         boolean hadGap = findGap() != null;
         boolean isReused = isRetry && !hadGap;
-        boolean hasLines = files.path(number).toFile().length() > 0;
-        if (hasLines && !isReused) {
-            Files.deleteIfExists(files.path(number + 1));
+        if (own.contains(number) && hasLines(number) && !isReused) {
             number++;
         }
+        hadGap |= skipStrays();
 
         closeFile();
         bytes = 0;
@@ -205,15 +200,40 @@ final class Journal implements Closeable {
         return hadGap;
     }
 
-    /** Deletes the journals that a finished snapshot has replaced. */
-    void deleteOthers() {
-        try {
-            for (long other : files.numbers()) {
-                if (other != number() && !lock.isReplaced()) {
-                    own.remove(other);
-                    Files.deleteIfExists(files.path(other));
-                }
+    /**
+     * Moves past any journal that is not this node's own, if a replay would reach it from the current journal. Returns
+     * whether that was needed, because the earlier journals then no longer lead to the current journal.
+     */
+    synchronized boolean skipStrays() {
+        long before = number;
+        while (isStray(number) || isStray(number + 1)) {
+            number++;
+        }
+        return number != before;
+    }
+
+    private boolean isStray(long journal) {
+        return !own.contains(journal) && hasLines(journal);
+    }
+
+    private boolean hasLines(long journal) {
+        return files.path(journal).toFile().length() > 0;
+    }
+
+    /** Deletes this node's journals that a finished snapshot has replaced. */
+    void deleteReplaced() {
+        for (long replaced : ownNumbers()) {
+            if (replaced != number() && !lock.isReplaced()) {
+                own.remove(replaced);
+                delete(replaced);
             }
+        }
+    }
+
+    /** Deletes a journal if possible. The next start finds one that remains. */
+    void delete(long journal) {
+        try {
+            Files.deleteIfExists(files.path(journal));
         } catch (IOException e) {
             LOGGER.log(System.Logger.Level.DEBUG, "cannot delete an old journal", e);
         }

@@ -26,11 +26,13 @@ import mumbai.gossip.wire.RefusedException;
  * by {@code {"key":{...}}}, so a torn line never spoils the next.
  */
 record JournalFiles(Path directory) {
+    static final String PREFIX = "journal.";
+
     private static final System.Logger LOGGER = BackgroundLogger.awaited(StateFile.class);
     private static final Pattern NAME = Pattern.compile("journal\\.([1-9][0-9]{0,15})");
 
     Path path(long number) {
-        return directory.resolve("journal." + number);
+        return directory.resolve(PREFIX + number);
     }
 
     /** Returns the numbers of all journals, in ascending order. */

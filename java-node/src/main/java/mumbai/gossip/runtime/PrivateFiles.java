@@ -28,6 +28,15 @@ final class PrivateFiles {
         return FileChannel.open(file, Set.of(options), attributes(file, FILE_MODE));
     }
 
+    /** Returns this name, or if it is taken, the first name with {@code .2}, {@code .3} and so on that is not. */
+    static Path freeName(Path first) {
+        Path name = first;
+        for (int number = 2; Files.exists(name, LinkOption.NOFOLLOW_LINKS); number++) {
+            name = first.resolveSibling(first.getFileName() + "." + number);
+        }
+        return name;
+    }
+
     /** Makes an existing file private, unless it is a link. */
     static void restrict(Path file) throws IOException {
         if (hasModes(file) && Files.isRegularFile(file, LinkOption.NOFOLLOW_LINKS)) {

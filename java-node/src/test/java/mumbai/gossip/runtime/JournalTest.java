@@ -141,8 +141,45 @@ class JournalTest {
     @Test
     void aStaleJournalIsNotReplayedAfterABackupWasRestored() throws Exception {
         Files.writeString(journal(9), line("k", "stale", 9));
+        assertEquals(Map.of(), afterCrash());
+
         write("k", "new");
         assertEquals(Map.of("k", "new"), afterCrash());
+    }
+
+    @Test
+    void anUnnamedJournalIsSetAsideOnlyIfItHasANewerEntryAndIsReportedAtEachStart() throws Exception {
+        write("k", "saved");
+        file.save(source);
+        Files.writeString(journal(4), line("k", "fast clock", 9) + line("k", "older", 5));
+        Files.writeString(journal(5), line("k", "newer", 7));
+        Files.writeString(journal(6), line("other", "only copy", 1));
+        Files.writeString(folder.resolve("set-aside-journal.6"), "earlier");
+
+        for (int start = 0; start < 2; start++) {
+            try (RecordedLog log = new RecordedLog(StateFile.class)) {
+                assertEquals(Map.of("k", "saved"), afterCrash());
+                // Three files, each reported by `validate` and by the start.
+                assertEquals(6, log.count("may hold the only copy of some writes"));
+            }
+            file.save(source);
+        }
+
+        assertEquals(List.of(), journals());
+        assertEquals(line("k", "newer", 7), Files.readString(folder.resolve("set-aside-journal.5")));
+        assertEquals("earlier", Files.readString(folder.resolve("set-aside-journal.6")));
+        assertEquals(line("other", "only copy", 1), Files.readString(folder.resolve("set-aside-journal.6.2")));
+    }
+
+    @Test
+    void aRunningNodeNeitherDeletesNorReachesAJournalThatIsNotItsOwn() throws Exception {
+        write("k", "first");
+        Files.writeString(journal(10), line("k", "theirs", 9));
+        file.save(source);
+        write("k", "second");
+
+        assertEquals(line("k", "theirs", 9), Files.readString(journal(10)));
+        assertEquals(Map.of("k", "second"), afterCrash());
     }
 
     @Test
