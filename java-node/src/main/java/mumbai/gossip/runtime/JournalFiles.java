@@ -78,7 +78,7 @@ record JournalFiles(Path directory) {
                     new InputStreamReader(new FileInputStream(path(number).toFile()), StandardCharsets.ISO_8859_1))) {
                 replay(path(number), in, entries);
             } catch (IOException e) {
-                throw new IOException("cannot read " + e.getMessage() + "; check its owner and mode", e);
+                throw TextFile.unreadable(path(number), e);
             }
         }
     }

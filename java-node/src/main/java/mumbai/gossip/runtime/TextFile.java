@@ -3,6 +3,8 @@ package mumbai.gossip.runtime;
 import java.io.FileInputStream;
 import java.io.IOException;
 import java.io.InputStream;
+import java.nio.file.Path;
+import java.util.regex.Pattern;
 
 /** Reads small text files. */
 public final class TextFile {
@@ -28,5 +30,12 @@ public final class TextFile {
             }
             return bytes;
         }
+    }
+
+    /** Returns the error for a file of the state directory that a {@link FileInputStream} could not read. */
+    static IOException unreadable(Path file, IOException cause) {
+        // If opening has failed, the message is the path followed by the reason in parentheses.
+        String why = cause.getMessage().replaceFirst("^" + Pattern.quote(file.toString()) + " \\((.*)\\)$", "$1");
+        return new IOException("cannot read " + file + ": " + why + "; check its owner and mode", cause);
     }
 }
