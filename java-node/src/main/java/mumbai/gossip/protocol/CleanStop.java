@@ -200,6 +200,15 @@ final class CleanStop {
         }
 
         boolean isFirst = handoff.answered(probeSent);
+        if (node.witnesses.unconfirmed(Doubt.WRITTEN).findAny().isPresent()) {
+            // Only an exchange with a member that can confirm the writes helps, so no other answer may displace it.
+            if (!node.witnesses.canConfirmWrites(answer.address())) {
+                return;
+            }
+            String partner = node.sync.partner();
+            isFirst |= partner == null || !node.witnesses.canConfirmWrites(partner);
+        }
+
         if (awaitsWitness() && node.members.isLive(answer.address())) {
             node.witnesses.beginComparison(answer);
             if (isFirst) {

@@ -55,6 +55,8 @@ final class Witnesses {
     private final Map<Peer, Witness> peers = new LinkedHashMap<>();
     /** The epoch that the first request to each address ended. It outlasts the member, as a delayed request can. */
     private final Map<String, Integer> firstRequests = new HashMap<>();
+    /** The digits that the requests of a handoff's last exchange have left out, by prefix. */
+    private final Map<String, Set<String>> leftOut = new HashMap<>();
 
     private final Map<String, Tracked> trackedByKey = new HashMap<>();
     private final Map<String, Unconfirmed> unconfirmed = new LinkedHashMap<>();
@@ -278,6 +280,22 @@ final class Witnesses {
         }
     }
 
+    /** Returns and records the digits that a handoff's request leaves out: those with an unconfirmed local write. */
+    Set<String> leaveOut(String prefix) {
+        if (prefix.isEmpty()) {
+            leftOut.clear();
+        }
+
+        Set<String> digits = new HashSet<>();
+        for (Unconfirmed pending : unconfirmedBelow(prefix)) {
+            if (pending.doubt() == Doubt.WRITTEN) {
+                digits.add(Store.digit(pending.path(), prefix.length()));
+            }
+        }
+        leftOut.computeIfAbsent(prefix, _ -> new HashSet<>()).addAll(digits);
+        return digits;
+    }
+
     /**
      * Confirms what a verified sender shows in a message whose entries have been merged.
      *
@@ -363,8 +381,15 @@ final class Witnesses {
         int covered = coveredEpoch(message.address());
         String prefix = message.body().prefix();
         String differing = differingDigits(message.body());
+        Set<String> asked = leftOut.getOrDefault(prefix, Set.of());
 
         for (String digit : store.belowEachDigit(prefix).keySet()) {
+            // A digit that the request left out always seems to differ. Unless its entries came, longer prefixes
+            // decide.
+            if (asked.contains(digit) && message.body().more().contains(digit)) {
+                continue;
+            }
+
             List<Entry> below = store.entriesBelow(prefix + digit);
             if (differing.contains(digit)) {
                 below.forEach(this::markMissing);
@@ -514,9 +539,12 @@ final class Witnesses {
         Witness peer = peers.computeIfAbsent(new Peer(message.address(), message.updated()), _ -> new Witness());
         peer.latest = Math.max(peer.latest, message.timestamp());
 
-        Optional<Set<String>> confirming = unconfirmed.isEmpty() ? Optional.empty() : seniors.get();
-        peer.isJunior = confirming.isPresent() && !confirming.get().contains(message.address());
+        peer.isJunior = !unconfirmed.isEmpty() && !canConfirmWrites(message.address());
         return peer;
+    }
+
+    boolean canConfirmWrites(String address) {
+        return seniors.get().map(addresses -> addresses.contains(address)).orElse(true);
     }
 
     private boolean isHeld(Entry entry) {
