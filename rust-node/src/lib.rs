@@ -58,13 +58,15 @@
 //!
 //! # Follow a set of keys
 //!
-//! Subscribe first, then read. A [`Subscription`] is also a [`Stream`](futures_core::Stream).
+//! Wait for the load, subscribe, and then read. A [`Subscription`] is also a
+//! [`Stream`](futures_core::Stream).
 //!
 //! ```
 //! # use mumbai_gossip::{Config, Node};
 //! # #[tokio::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let node = Node::start(Config::new("router", "127.0.0.1:0".parse()?)).await?;
+//! node.loaded().await?;
 //! let mut changes = node.watch_keys("worker/");
 //! let mut workers = node.entries("worker/").await?;
 //! # node.try_set("worker/1", 8001.into()).await?;
@@ -130,9 +132,9 @@
 //!    step takes a few round trips in a small cluster and longer in a large one. The limit is 30
 //!    gossip intervals, plus ten sync intervals while a sync is bringing entries.
 //!
-//! Reads [wait](Node#reads-while-the-node-loads) for both steps, but only for a limited time. A
-//! node without seeds or saved members is ready at once, because it starts a new cluster. Give
-//! other nodes two seeds, because a seed that has just restarted may have no entries or members.
+//! Reads [wait](Node#reads-while-the-node-loads) for both steps, and fail after 25 seconds. A node
+//! without seeds or saved members is ready at once, because it starts a new cluster. Give other
+//! nodes two seeds, because a seed that has just restarted may have no entries or members.
 //!
 //! # Specification
 //!

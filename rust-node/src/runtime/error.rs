@@ -27,6 +27,14 @@ pub enum NodeError {
     /// ([`Reason::EntryExpired`]) the clocks of most nodes.
     #[error("refused: {}; {}", .0, explain(*.0))]
     Refused(#[from] Reason),
+    /// A read or deletion has [waited in vain](super::Node#reads-while-the-node-loads) for the
+    /// cluster's entries. The node keeps loading, so the call can be repeated.
+    #[error(
+        "cannot tell which keys exist, because this node has not loaded the cluster's entries; \
+         check that a seed is running and reachable, with the same cluster name and encryption \
+         key, or add this node to its own seeds if it may start the cluster"
+    )]
+    NotLoaded,
 }
 
 pub(crate) fn explain(reason: Reason) -> &'static str {
@@ -170,7 +178,7 @@ pub(crate) struct Attempt<'a> {
 impl Attempt<'_> {
     pub(crate) fn failed(self, kind: NodeError) -> WriteError {
         let problem = match kind {
-            NodeError::Stopped => kind.to_string(),
+            NodeError::Stopped | NodeError::NotLoaded => kind.to_string(),
             NodeError::Refused(reason) => {
                 self.problem(reason).unwrap_or_else(|| explain(reason).to_owned())
             }

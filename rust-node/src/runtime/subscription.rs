@@ -39,7 +39,8 @@ pub struct Missed(pub u64);
 ///
 /// A slow subscriber never blocks the node. Once 10,000 items are queued, the oldest are dropped,
 /// and the subscriber receives [`Missed`] in their place. Use [`limit`](Self::limit) to change that
-/// number.
+/// number. Items that arrive while reads [wait](super::Node#reads-while-the-node-loads) for the load
+/// do not count, because the subscriber may be waiting in such a read.
 #[derive(Debug)]
 #[must_use = "a subscription is a stream: call `next`"]
 pub struct Subscription<T> {
@@ -73,7 +74,7 @@ impl<T> Stream for Subscription<T> {
                 return Poll::Ready(Some(Err(Missed(missed))));
             }
 
-            let Some(event) = waiting.events.pop_front() else {
+            let Some(event) = waiting.pop() else {
                 if waiting.is_closed {
                     return Poll::Ready(None);
                 }
@@ -122,15 +123,38 @@ struct Queue {
 struct Waiting {
     events: VecDeque<Event>,
     limit: usize,
+    /// Grows with each event that arrives while reads wait, and shrinks with each that is taken.
+    extra_room: usize,
     missed: u64,
     is_closed: bool,
     waker: Option<Waker>,
 }
 
+impl Waiting {
+    fn pop(&mut self) -> Option<Event> {
+        self.extra_room = self.extra_room.saturating_sub(1);
+        self.events.pop_front()
+    }
+}
+
+/// Whether reads wait for the load when an event arrives.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reads {
+    Waiting,
+    Prompt,
+}
+
 impl Queue {
     fn new(topic: Topic) -> Self {
         let events = VecDeque::new();
-        let waiting = Waiting { events, limit: CAPACITY, missed: 0, is_closed: false, waker: None };
+        let waiting = Waiting {
+            events,
+            limit: CAPACITY,
+            extra_room: 0,
+            missed: 0,
+            is_closed: false,
+            waker: None,
+        };
         Self { topic, waiting: Mutex::new(waiting) }
     }
 
@@ -138,9 +162,12 @@ impl Queue {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn add(&self, event: &Event) {
+    fn add(&self, event: &Event, reads: Reads) {
         let mut waiting = self.lock();
-        while waiting.events.len() >= waiting.limit {
+        if reads == Reads::Waiting {
+            waiting.extra_room += 1;
+        }
+        while waiting.events.len() >= waiting.limit.saturating_add(waiting.extra_room) {
             waiting.events.pop_front();
             waiting.missed += 1;
         }
@@ -207,11 +234,7 @@ impl Subscribers {
         Subscription { queue, read }
     }
 
-    pub(super) fn publish(&self, events: &[Event]) {
-        if events.is_empty() {
-            return;
-        }
-
+    pub(super) fn publish(&self, events: &[Event], reads: Reads) {
         let mut live = Vec::new();
         if let Some(queues) = &mut *self.lock() {
             queues.retain(|queue| queue.strong_count() > 0);
@@ -222,7 +245,7 @@ impl Subscribers {
         for event in events {
             for queue in &live {
                 if queue.topic.includes(event) {
-                    queue.add(event);
+                    queue.add(event, reads);
                 }
             }
         }
@@ -251,7 +274,7 @@ mod tests {
         let subscribers = Subscribers::new();
         let mut events = subscribers.all().limit(2);
         for port in 1..=5 {
-            subscribers.publish(&[conflict(port)]);
+            subscribers.publish(&[conflict(port)], Reads::Prompt);
         }
         assert_eq!(events.next().await, Some(Err(Missed(3))));
         assert_eq!(events.next().await, Some(Ok(conflict(4))));
@@ -262,7 +285,7 @@ mod tests {
         let subscribers = Subscribers::new();
         let mut events = subscribers.all();
         for port in 1..=10_007 {
-            subscribers.publish(&[conflict(port)]);
+            subscribers.publish(&[conflict(port)], Reads::Prompt);
         }
         subscribers.close();
 

@@ -1,34 +1,41 @@
 //! Calls that wait on the node's task: for the load, or for a peer's confirmation.
 
+use mumbai_gossip_proto::internal::ReadPlan;
+
 use super::calls::{Caller, Turn};
+use super::error::NodeError;
 use crate::protocol::{FlushId, Machine, Now};
 
-/// Runs a call that could miss keys on a loading node. It waits until it `finds` what it needs, the
-/// node is ready, or waiting is no longer worthwhile.
+/// Runs a call that could miss keys on a loading node, once its `plan` allows that.
 pub(super) fn read<T: Send + 'static>(
     turn: &mut Turn<'_>,
-    caller: Caller<T>,
-    finds: impl Fn(&Machine) -> bool + Send + 'static,
+    caller: Caller<Result<T, NodeError>>,
+    plan: impl Fn(&Machine, Now) -> ReadPlan + Send + 'static,
     call: impl FnOnce(&mut Machine, Now) -> T + Send + 'static,
 ) {
-    let can_miss = !turn.machine.is_loaded() && !finds(turn.machine);
-    let deadline = turn.machine.reads_wait_until();
-    if can_miss && turn.machine.accepts_writes() && turn.now.mono < deadline {
-        return turn.postpone(deadline, move |turn| {
-            // A deletion must not take effect long after its caller has given up.
-            if !caller.is_closed() {
-                read(turn, caller, finds, call);
-            }
-        });
+    match plan(turn.machine, turn.now) {
+        ReadPlan::Answer => {}
+        ReadPlan::Guess => warn_of_guess(turn),
+        ReadPlan::Fail => return turn.answer(caller, |_, _| Err(NodeError::NotLoaded)),
+        ReadPlan::Wait { until } => {
+            return turn.postpone(until, move |turn| {
+                // A deletion must not take effect long after its caller has given up.
+                if !caller.is_closed() {
+                    read(turn, caller, plan, call);
+                }
+            });
+        }
     }
+    turn.answer(caller, |machine, now| Ok(call(machine, now)));
+}
 
-    if can_miss && !turn.postponed.has_given_up {
+fn warn_of_guess(turn: &mut Turn<'_>) {
+    if !turn.postponed.has_given_up {
         turn.postponed.has_given_up = true;
         tracing::warn!(
             "reads can miss keys, because this node has not loaded the cluster's entries yet"
         );
     }
-    turn.answer(caller, call);
 }
 
 /// Answers once the node is ready.

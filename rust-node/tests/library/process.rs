@@ -1,13 +1,14 @@
 //! Tests that change or inspect the whole process. Each one runs in a process of its own.
 
 use std::io::{self, Write};
+use std::net::UdpSocket;
 use std::process::Command;
 use std::sync::Mutex;
 use std::time::Duration;
 use std::{env, fs, thread};
 
 use mumbai_gossip::sealed::Keyring;
-use mumbai_gossip::{Node, NodeBuilder, NodeError};
+use mumbai_gossip::{Config, Node, NodeBuilder, NodeError};
 use serde_json::json;
 
 use crate::{config, soon, start, start_with_silent_seed, until};
@@ -148,10 +149,16 @@ fn a_stop_that_gives_up_warns_of_lost_writes() {
 }
 
 #[test]
-fn reads_give_up_with_one_warning_if_no_seed_answers() {
+fn the_reads_of_a_node_that_is_its_own_seed_give_up_with_one_warning() {
     in_own_process(async || {
         capture_log();
-        let (node, _seed) = start_with_silent_seed().await;
+        let [own, silent] = [(); 2].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
+        let mut config = Config::new("a", own.local_addr().unwrap());
+        config.seeds = vec![config.address, silent.local_addr().unwrap()];
+        drop(own);
+
+        let node = Node::start(config).await.unwrap();
+        node.try_set("unsent", json!(1)).await.unwrap();
         assert_eq!(node.get("unsent").await, Ok(Some(json!(1))));
         assert!(!log().contains("reads can miss keys"), "{}", log());
 

@@ -146,7 +146,7 @@ async fn a_failed_save_does_not_fail_a_stop_that_peers_have_confirmed() {
 }
 
 /// A state with one entry for the key `k`, which is decades old.
-fn write_old_state(directory: &Path, fields: &str) {
+pub fn write_old_state(directory: &Path, fields: &str) {
     let entries = format!(r#""k":{{"sourceNode":"a",{fields}}}"#);
     let state =
         format!(r#"{{"cluster":"","entries":{{{entries}}},"members":[],"updated":5,"version":1}}"#);

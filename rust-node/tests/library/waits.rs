@@ -1,10 +1,12 @@
 //! Calls that wait: reads on a loading node, and flushes.
 
-use std::time::Duration;
+use std::fs::File;
+use std::time::{Duration, SystemTime};
 
-use mumbai_gossip::{FlushError, Node};
+use mumbai_gossip::{FlushError, Node, NodeError};
 use serde_json::json;
 
+use crate::saved_state::{builder, write_old_state};
 use crate::{DEADLINE, config, soon, start, start_with_silent_seed};
 
 #[tokio::test]
@@ -40,6 +42,47 @@ async fn a_waiting_read_gets_its_key_at_once_and_a_cancelled_deletion_does_nothi
         }
     }
     node.kill().await;
+}
+
+#[tokio::test]
+async fn a_node_that_never_loads_fails_only_the_calls_that_depend_on_a_missing_key() {
+    let (node, _seed) = start_with_silent_seed().await;
+    let calls = async { tokio::join!(node.get("k"), node.entries(""), node.delete("k")) };
+    let (value, entries, deletion) = soon(calls).await;
+    assert_eq!(value, Err(NodeError::NotLoaded));
+    assert_eq!(entries, Err(NodeError::NotLoaded));
+    assert_eq!(deletion, Err(NodeError::NotLoaded));
+
+    node.try_set("k", json!(1)).await.unwrap();
+    assert_eq!(node.get("k").await, Ok(Some(json!(1))));
+    node.kill().await;
+}
+
+#[tokio::test]
+async fn after_a_long_absence_no_read_returns_a_key_that_was_deleted_meanwhile() {
+    let [stayed, returned] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    write_old_state(stayed.path(), r#""deleted":true,"timestamp":9,"value":null"#);
+    write_old_state(returned.path(), r#""timestamp":8,"value":1"#);
+    let lock = File::create(returned.path().join("lock")).unwrap();
+    lock.set_modified(SystemTime::now() - Duration::from_hours(48)).unwrap();
+
+    let peer = Node::builder(config("a")).state_dir(stayed.path()).start().await.unwrap();
+    let node = builder(returned.path()).seed(peer.local_addr().to_string()).start().await.unwrap();
+    assert_eq!(soon(node.get("k")).await, Ok(None));
+}
+
+#[tokio::test]
+async fn changes_that_arrive_while_reads_wait_do_not_count_toward_the_limit_of_a_subscription() {
+    let (node, _seed) = start_with_silent_seed().await;
+    let mut changes = node.watch_keys("k").limit(1);
+    for number in 0..3 {
+        node.try_set("k", json!(number)).await.unwrap();
+    }
+    node.kill().await;
+
+    for number in 0..3 {
+        assert_eq!(changes.next().await.unwrap().unwrap().after, Some(json!(number)));
+    }
 }
 
 #[tokio::test]

@@ -18,7 +18,7 @@ use axum::routing::get;
 use clap::Parser;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
-use mumbai_gossip::{Config, Node};
+use mumbai_gossip::{Config, Node, NodeError};
 use rand::seq::SliceRandom;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -110,7 +110,12 @@ async fn follow_workers(node: &Node, shared: &Shared) -> Result<(), Box<dyn Erro
     loop {
         let mut changes = node.watch_keys("worker/");
         shared.workers.lock().unwrap_or_else(PoisonError::into_inner).clear();
-        for (key, value) in node.entries("worker/").await? {
+        let workers = match node.entries("worker/").await {
+            // No seed has answered yet. The changes bring the workers once one does.
+            Err(NodeError::NotLoaded) => BTreeMap::new(),
+            workers => workers?,
+        };
+        for (key, value) in workers {
             shared.update(key, Some(value));
         }
         // After an error, changes are missing: begin again with all entries.

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use mumbai_gossip_proto::internal::{Lookup, ReadPlan};
 use mumbai_gossip_proto::protocol::{Event, FlushId, Machine, Now};
 use mumbai_gossip_proto::wire::{Entry, Reason};
 use serde::Deserialize;
@@ -16,6 +17,7 @@ use super::Node;
 #[serde(tag = "call", rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub(super) enum Call {
     Status,
+    Read { key: Option<String> },
     CheckClock { deletes: Option<String> },
     Stop { timeout: Option<u64> },
     Flush,
@@ -32,6 +34,7 @@ impl Call {
         let machine = &mut node.machine;
         match self {
             Self::Status => return status(machine, node.flush),
+            Self::Read { key } => return plan_read(machine, now, key.as_deref()),
             Self::CheckClock { deletes } => return check_clock(machine, now, deletes),
             Self::Stop { timeout: None } => machine.stop(now, Duration::MAX),
             Self::Stop { timeout: Some(ms) } => machine.stop_within(now, Duration::from_millis(ms)),
@@ -67,6 +70,14 @@ fn status(machine: &Machine, flush: Option<FlushId>) -> Value {
         "lostWrites": machine.lost_writes(),
         "acceptedByKey": accepted.collect::<Map<_, _>>(),
     })
+}
+
+fn plan_read(machine: &Machine, now: Now, key: Option<&str>) -> Value {
+    match machine.plan_read(now, key.map_or(Lookup::Prefix, Lookup::Visible)) {
+        ReadPlan::Answer | ReadPlan::Guess => json!({"read": "answer"}),
+        ReadPlan::Wait { until } => json!({"read": "wait", "until": until}),
+        ReadPlan::Fail => json!({"read": "fail"}),
+    }
 }
 
 fn check_clock(machine: &Machine, now: Now, deletes: Option<String>) -> Value {
