@@ -1,8 +1,14 @@
 //! Waits for peers to show this node's writes, while the node keeps running.
+//!
+//! The *backlog* is the store's unconfirmed entries that this node wrote. A flush waits for the
+//! backlog as it was when the flush began. All flushes share the store's table, and each only counts
+//! its entries there, because a server that is cut off can have thousands of both. A flush gets its
+//! own copy of an entry only if the store replaces or drops that entry meanwhile.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 
+use super::key_cache::Path;
 use super::time::Mono;
 use crate::prelude::*;
 use crate::wire::Entry;
@@ -14,27 +20,69 @@ pub struct FlushId(u64);
 /// The writes that one caller waits for.
 #[derive(Debug)]
 struct Flush {
-    /// The entries that no peer has shown yet, by key.
-    awaited: BTreeMap<String, Arc<Entry>>,
+    /// How many of them are in the backlog. A flush of one key shares none.
+    shared: usize,
+    /// The rest of them. Later flushes must not wait for these.
+    copies: BTreeMap<Path, Arc<Entry>>,
     /// From then on, the node repeats them in rounds.
     overdue: Mono,
 }
 
+impl Flush {
+    fn is_done(&self) -> bool {
+        self.shared == 0 && self.copies.is_empty()
+    }
+}
+
 /// The flushes that are still waiting.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Flushes {
+    own_id: String,
+    /// The size of the backlog.
+    backlog: usize,
+    /// For each entry that joined the backlog while a flush was waiting, the first flush that waits
+    /// for it. All waiting flushes began after the other entries had joined.
+    first_flush: BTreeMap<Path, FlushId>,
     /// The oldest is first.
     waiting: BTreeMap<FlushId, Flush>,
-    issued_ids: u64,
+    next_id: FlushId,
 }
 
 impl Flushes {
-    pub(super) fn begin(&mut self, entries: Vec<Arc<Entry>>, overdue: Mono) -> FlushId {
-        self.issued_ids += 1;
-        let id = FlushId(self.issued_ids);
-        if !entries.is_empty() {
-            let awaited = entries.into_iter().map(|entry| (entry.key.clone(), entry)).collect();
-            self.waiting.insert(id, Flush { awaited, overdue });
+    pub(super) fn new(own_id: &str) -> Self {
+        Self {
+            own_id: own_id.to_owned(),
+            backlog: 0,
+            first_flush: BTreeMap::new(),
+            waiting: BTreeMap::new(),
+            next_id: FlushId(0),
+        }
+    }
+
+    fn is_own(&self, entry: &Entry) -> bool {
+        entry.source_node == self.own_id
+    }
+
+    /// Begins to wait for the whole backlog.
+    pub(super) fn begin(&mut self, overdue: Mono) -> FlushId {
+        self.add(Flush { shared: self.backlog, copies: BTreeMap::new(), overdue })
+    }
+
+    /// Begins to wait for at most one unconfirmed entry.
+    pub(super) fn begin_for(
+        &mut self,
+        unconfirmed: Option<(Path, Arc<Entry>)>,
+        overdue: Mono,
+    ) -> FlushId {
+        let own = unconfirmed.filter(|(_, entry)| self.is_own(entry));
+        self.add(Flush { shared: 0, copies: BTreeMap::from_iter(own), overdue })
+    }
+
+    fn add(&mut self, flush: Flush) -> FlushId {
+        let id = self.next_id;
+        self.next_id.0 += 1;
+        if !flush.is_done() {
+            self.waiting.insert(id, flush);
         }
         id
     }
@@ -44,19 +92,66 @@ impl Flushes {
     }
 
     /// Stops waiting for a flush, and returns the sorted keys that no peer has shown.
-    pub(super) fn end(&mut self, id: FlushId) -> Vec<String> {
-        let flush = self.waiting.remove(&id);
-        flush.map(|flush| flush.awaited.into_keys().collect()).unwrap_or_default()
+    pub(super) fn end<'a>(
+        &mut self,
+        id: FlushId,
+        unconfirmed: impl Iterator<Item = (&'a Path, &'a Arc<Entry>)>,
+    ) -> Vec<String> {
+        let Some(flush) = self.waiting.remove(&id) else { return Vec::new() };
+        let is_awaited = |path| self.first_flush.get(path).is_none_or(|first| *first <= id);
+        let shared = unconfirmed.filter(|(path, entry)| self.is_own(entry) && is_awaited(*path));
+        let shared = shared.take(flush.shared).map(|(_, entry)| entry.key.clone());
+        let copies = flush.copies.values().map(|entry| entry.key.clone());
+
+        let mut keys: Vec<_> = shared.chain(copies).collect();
+        keys.sort_unstable();
+        keys
+    }
+
+    /// Records that a held entry has become unconfirmed.
+    pub(super) fn on_doubt(&mut self, path: Path, entry: &Entry) {
+        if self.is_own(entry) {
+            self.backlog += 1;
+            if !self.waiting.is_empty() {
+                self.first_flush.insert(path, self.next_id);
+            }
+        }
+    }
+
+    /// Records that an unconfirmed entry has got a witness.
+    pub(super) fn on_confirmed(&mut self, path: Path, entry: &Arc<Entry>) {
+        self.leave_backlog(path, entry, |_| {});
+        self.on_shown(path, entry);
+    }
+
+    /// Records that the store has replaced or dropped an unconfirmed entry.
+    pub(super) fn on_replaced(&mut self, path: Path, entry: &Arc<Entry>) {
+        self.leave_backlog(path, entry, |flush| _ = flush.copies.insert(path, Arc::clone(entry)));
+    }
+
+    /// Takes an entry out of the backlog, and calls `update` for each flush that has waited for it.
+    fn leave_backlog(&mut self, path: Path, entry: &Entry, update: impl Fn(&mut Flush)) {
+        if !self.is_own(entry) {
+            return;
+        }
+
+        self.backlog -= 1;
+        let first = self.first_flush.remove(&path).unwrap_or(FlushId(0));
+        let later = self.waiting.range_mut(first..).map(|(_, flush)| flush);
+        for flush in later.filter(|flush| flush.shared > 0) {
+            flush.shared -= 1;
+            update(flush);
+        }
     }
 
     /// Records that a peer holds an entry. It need not be the latest, or a steady writer would
     /// starve a flush.
-    pub(super) fn on_shown(&mut self, entry: &Arc<Entry>) {
+    pub(super) fn on_shown(&mut self, path: Path, entry: &Entry) {
         self.waiting.retain(|_, flush| {
-            if flush.awaited.get(&entry.key).is_some_and(|awaited| !awaited.beats(entry)) {
-                flush.awaited.remove(&entry.key);
+            if flush.copies.get(&path).is_some_and(|awaited| !awaited.beats(entry)) {
+                flush.copies.remove(&path);
             }
-            !flush.awaited.is_empty()
+            !flush.is_done()
         });
     }
 

@@ -5,6 +5,7 @@
 //! path, so the entries below a prefix are one range. The digests of the 256 two-digit prefixes are
 //! kept up to date in *blocks*, so that comparing two whole stores visits no entry.
 
+use alloc::collections::btree_map::Entry::Vacant;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use core::ops::RangeInclusive;
@@ -16,7 +17,7 @@ use super::blind_writes::BlindWrites;
 use super::confirmation::{
     Confirmer, Doubt, Epoch, FirstRequests, Holders, OwnWrite, Rank, Unconfirmed, WitnessId,
 };
-use super::flushes::Flushes;
+use super::flushes::{FlushId, Flushes};
 use super::key_cache::{KeyCache, Path};
 use super::parameters::{Parameters, count};
 use super::time::{Millis, Mono, Wall};
@@ -132,7 +133,7 @@ impl Store {
             visible: VisibleEntries::new(own_id),
             unconfirmed: BTreeMap::new(),
             first_requests: FirstRequests::default(),
-            flushes: Flushes::default(),
+            flushes: Flushes::new(own_id),
             blind_writes: BlindWrites::default(),
             revision: 0,
             latest: Wall::MIN,
@@ -261,8 +262,8 @@ impl Store {
             return Ok(Merged::Outdated);
         }
 
-        self.flushes.on_shown(entry);
         self.insert(path, Arc::clone(entry), events);
+        self.flushes.on_shown(path, entry);
         if entry.deleted && !self.held.contains_key(&path) {
             return Ok(Merged::Evicted);
         }
@@ -364,18 +365,24 @@ impl Store {
 
     /// Marks the entry of a key as unconfirmed, unless a limit has dropped it.
     pub(super) fn doubt(&mut self, key: &str, doubt: Doubt) {
-        if self.get(key).is_some() {
-            self.unconfirmed.insert(self.path(key), Unconfirmed::new(doubt));
+        if let Some(entry) = self.get(key).cloned() {
+            self.mark(self.path(key), &entry, Unconfirmed::new(doubt));
         }
     }
 
     /// Like [`doubt`](Self::doubt), for a write of the application whose loss a stop reports.
     pub(super) fn doubt_own(&mut self, key: &str, written: Mono) {
-        if self.get(key).is_some() {
+        if let Some(entry) = self.get(key).cloned() {
             let path = self.path(key);
             let own = Some(OwnWrite::Unshared);
-            self.unconfirmed.insert(path, Unconfirmed { doubt: Doubt::Written, own });
+            self.mark(path, &entry, Unconfirmed { doubt: Doubt::Written, own });
             self.blind_writes.record(path, written);
+        }
+    }
+
+    fn mark(&mut self, path: Path, held: &Entry, unconfirmed: Unconfirmed) {
+        if self.unconfirmed.insert(path, unconfirmed).is_none() {
+            self.flushes.on_doubt(path, held);
         }
     }
 
@@ -400,26 +407,36 @@ impl Store {
 
     /// Marks the entries as unconfirmed whose witnesses are all gone.
     pub(super) fn find_orphans(&mut self, stays: impl Fn(WitnessId) -> bool) {
-        for (path, _) in self.held.iter().filter(|(_, held)| held.holders.are_gone(&stays)) {
-            self.unconfirmed.entry(*path).or_insert(Unconfirmed::new(Doubt::Orphaned));
+        for (&path, held) in self.held.iter().filter(|(_, held)| held.holders.are_gone(&stays)) {
+            if let Vacant(place) = self.unconfirmed.entry(path) {
+                place.insert(Unconfirmed::new(Doubt::Orphaned));
+                self.flushes.on_doubt(path, &held.entry);
+            }
         }
     }
 
     /// Records a witness of an entry, if the store holds that version.
     pub(super) fn confirm(&mut self, entry: &Arc<Entry>, witness: Confirmer) {
+        let path = self.path(&entry.key);
         if witness.rank == Rank::Senior {
-            self.flushes.on_shown(entry);
+            self.flushes.on_shown(path, entry);
         }
 
-        let path = self.path(&entry.key);
         if self.unconfirmed.get(&path).is_some_and(|entry| !witness.can_confirm(entry)) {
             return;
         }
-        if let Some(held) = self.held.get_mut(&path).filter(|held| held.entry == *entry) {
+        let Some(held) = self.held.get_mut(&path) else { return };
+
+        if held.entry == *entry {
             held.holders.add(witness.id);
             if self.unconfirmed.remove(&path).is_some() {
-                self.flushes.on_shown(entry);
+                self.flushes.on_confirmed(path, entry);
             }
+        } else if self.unconfirmed.contains_key(&path) && entry.beats(&held.entry) {
+            // This node has skipped the later entry, and keeps its own. The peer will never take
+            // that, so the waiting flushes must not wait for it.
+            self.flushes.on_confirmed(path, &held.entry);
+            self.flushes.on_doubt(path, &held.entry);
         }
     }
 
@@ -436,10 +453,16 @@ impl Store {
         for path in Vec::from_iter(unconfirmed.map(|(path, _)| *path).filter(is_covered)) {
             if let Some(held) = self.held.get_mut(&path) {
                 held.holders.add(witness.id);
-                self.flushes.on_shown(&held.entry);
+                self.flushes.on_confirmed(path, &held.entry);
             }
             self.unconfirmed.remove(&path);
         }
+    }
+
+    /// Ends a flush, and returns the sorted keys that no peer has confirmed.
+    pub(super) fn end_flush(&mut self, flush: FlushId) -> Vec<String> {
+        let with_entry = |path| Some((path, &self.held.get(path)?.entry));
+        self.flushes.end(flush, self.unconfirmed.keys().filter_map(with_entry))
     }
 
     /// The paths of the entries that a witness is known to hold.
@@ -566,7 +589,9 @@ impl Store {
 
     /// Takes an entry that is no longer held out of the digests and the lists by age.
     fn uncount(&mut self, path: Path, Held { entry, digest, .. }: Held) -> Arc<Entry> {
-        self.unconfirmed.remove(&path);
+        if self.unconfirmed.remove(&path).is_some() {
+            self.flushes.on_replaced(path, &entry);
+        }
         self.blind_writes.forget(&path);
         if let Some(kind) = Expiring::of(&entry) {
             self.by_age(kind).remove(&(Wall(entry.timestamp), path));

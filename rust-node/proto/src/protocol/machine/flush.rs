@@ -1,12 +1,12 @@
 //! Flushes. One that is overdue runs the rounds of `shutdown.rs`.
 
-use core::ops::RangeInclusive;
+use alloc::sync::Arc;
 
 use super::Machine;
 use crate::prelude::*;
-use crate::protocol::key_cache::Path;
 use crate::protocol::lifecycle::Shutdown;
-use crate::protocol::store::paths_below;
+use crate::protocol::store::Store;
+use crate::protocol::time::Mono;
 use crate::protocol::{FlushId, Now};
 
 impl Machine {
@@ -14,27 +14,30 @@ impl Machine {
     /// key. Keep running the node until it [is flushed](Self::is_flushed) or your time is up, and
     /// then call [`end_flush`](Self::end_flush).
     pub fn begin_flush(&mut self, now: Now) -> FlushId {
-        self.begin_flush_below(now, paths_below(""))
+        self.begin_flush_with(now, |store, overdue| store.flushes.begin(overdue))
     }
 
     /// Like [`begin_flush`](Self::begin_flush), but waits only for the write of one key.
     #[doc(hidden)]
     pub fn begin_flush_of(&mut self, now: Now, key: &str) -> FlushId {
-        let path = self.store.path(key);
-        self.begin_flush_below(now, path..=path)
+        self.begin_flush_with(now, |store, overdue| {
+            let path = store.path(key);
+            let unconfirmed = store.at(&path).filter(|_| store.unconfirmed.contains_key(&path));
+            let unconfirmed = unconfirmed.map(|entry| (path, Arc::clone(entry)));
+            store.flushes.begin_for(unconfirmed, overdue)
+        })
     }
 
-    fn begin_flush_below(&mut self, now: Now, paths: RangeInclusive<Path>) -> FlushId {
+    fn begin_flush_with(
+        &mut self,
+        now: Now,
+        begin: impl FnOnce(&mut Store, Mono) -> FlushId,
+    ) -> FlushId {
         self.step(now, |machine| {
             machine.review_witnesses();
-            let store = &machine.store;
-            let unconfirmed = store.unconfirmed.range(paths).filter_map(|(path, _)| store.at(path));
-            let own = unconfirmed.filter(|entry| entry.source_node == machine.config.node_id);
-            let own = own.cloned().collect();
-
             // Peers usually relay a new entry back at once, so most flushes need no round.
             let overdue = machine.now.mono + machine.config.parameters.tick_interval();
-            machine.store.flushes.begin(own, overdue)
+            begin(&mut machine.store, overdue)
         })
     }
 
@@ -45,7 +48,7 @@ impl Machine {
 
     /// Ends a flush, and returns the sorted keys that no peer has confirmed.
     pub fn end_flush(&mut self, flush: FlushId) -> Vec<String> {
-        self.store.flushes.end(flush)
+        self.store.end_flush(flush)
     }
 
     /// Keeps rounds going for as long as a running node has an overdue flush.
