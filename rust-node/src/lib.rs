@@ -158,11 +158,7 @@ pub mod cli;
 mod key_file;
 mod runtime;
 pub mod sealed;
-mod state_file;
-mod state_format;
-mod state_journal;
-mod state_lock;
-mod state_saver;
+mod state;
 
 #[doc(inline)]
 pub use mumbai_gossip_proto::{KeyFileError, protocol, wire};
@@ -171,7 +167,7 @@ pub use runtime::{
     Diagnostics, FlushError, KeyChange, Missed, Node, NodeBuilder, NodeError, StartError,
     Statistics, StopError, Subscription, TombstoneUsage, WriteError,
 };
-pub use state_file::StateError;
+pub use state::StateError;
 
 /// Runs the examples of the README as tests.
 #[cfg(doctest)]

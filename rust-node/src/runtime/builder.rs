@@ -21,8 +21,7 @@ use super::socket::Sockets;
 use super::task::{Clocks, Reports, Saving, Task};
 use crate::protocol::{Config, ConfigError, Machine};
 use crate::sealed::Keyring;
-use crate::state_file::{StateError, StateFile};
-use crate::state_saver::{self, Saver};
+use crate::state::{self, Saver, StateError, StateFile};
 
 /// The number of calls that can be queued for the node's task.
 const CALLS: usize = 64;
@@ -196,8 +195,7 @@ impl NodeBuilder {
         if let Some(directory) = &self.state_dir {
             let retention = Duration::from_millis(config.parameters.tombstone_retention);
             let has_other_seed = || seeds::has_other(&config, self.listen, &names, self.resolver);
-            earlier =
-                crate::state_file::inspect(directory, &config.cluster, retention, has_other_seed)?;
+            earlier = state::inspect(directory, &config.cluster, retention, has_other_seed)?;
         }
         Ok(Machine::restart(config, now, rand::random(), earlier)?)
     }
@@ -338,7 +336,7 @@ fn spawn_savers(
 ) -> io::Result<Saving> {
     let journal = saver.journal();
     let synced = saver.journal();
-    reports.workers.try_spawn(calls, move |worker| state_saver::keep_synced(&synced, worker))?;
+    reports.workers.try_spawn(calls, move |worker| state::keep_synced(&synced, worker))?;
 
     let (last_state, last) = std_mpsc::channel();
     let shared = Arc::clone(reports);

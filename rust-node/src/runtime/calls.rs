@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use tokio::sync::oneshot;
 
 use crate::protocol::{Machine, Now};
-use crate::state_journal::Journal;
+use crate::state::Journal;
 
 /// A call that is queued for the task.
 pub(super) type Call = Box<dyn FnOnce(&mut Turn<'_>) + Send>;

@@ -6,7 +6,7 @@ use serde_json::Value;
 use thiserror::Error;
 
 use crate::protocol::WrongClock;
-use crate::state_file::StateError;
+use crate::state::StateError;
 use crate::wire::{CanonicalJson, Reason, changed_integer};
 
 /// The bytes that an entry has for its key, value and node id together.

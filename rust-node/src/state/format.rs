@@ -1,4 +1,4 @@
-//! The JSON text of the state file, which `state_file.rs` stores.
+//! The JSON text of the state file, which `file.rs` stores.
 
 use std::collections::HashSet;
 use std::io::{self, Write};

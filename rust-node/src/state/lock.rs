@@ -223,7 +223,7 @@ mod tests {
         acquire(directory.path()).unwrap();
     }
 
-    #[cfg(all(target_os = "linux", feature = "cli"))]
+    #[cfg(all(target_os = "linux", feature = "node-cli"))]
     #[test]
     fn the_lock_excludes_that_of_a_java_node_in_both_orders() {
         use rustix::fs::{FlockOperation, fcntl_lock};

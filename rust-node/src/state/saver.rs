@@ -5,10 +5,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
+use super::error::StateError;
+use super::file::StateFile;
+use super::journal::{Journal, Sequel};
 use crate::protocol::{Machine, Snapshot};
 use crate::runtime::{Interval, Worker};
-use crate::state_file::{StateError, StateFile};
-use crate::state_journal::{Journal, Sequel};
 
 /// The time between two checks whether a snapshot is due.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

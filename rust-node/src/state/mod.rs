@@ -1,0 +1,24 @@
+//! Stores the state from which a node continues after a restart.
+//!
+//! | File in the state directory | Purpose |
+//! |---|---|
+//! | `state.json` | The last snapshot, which `saver.rs` takes |
+//! | `journal.N` | The entries that were stored since then (`journal.rs`) |
+//! | `state.json.new` | The next snapshot, while it is being written |
+//! | `state.json.invalid`, `state.json.invalid.2`, … | Files that were damaged in whole or in part |
+//! | `lock` | Keeps other nodes out (`lock.rs`) |
+
+mod chain;
+mod error;
+mod file;
+mod format;
+mod journal;
+mod lock;
+mod saver;
+
+pub use error::StateError;
+pub(crate) use file::StateFile;
+#[cfg(feature = "node-cli")]
+pub(crate) use file::inspect;
+pub(crate) use journal::Journal;
+pub(crate) use saver::{Save, Saver, keep_synced};
