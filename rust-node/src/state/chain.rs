@@ -101,7 +101,7 @@ pub(super) fn numbers_in(directory: &Path) -> Result<Vec<u64>, StateError> {
     /// A snapshot names its journal in a JSON number.
     const LIMIT: u64 = 1 << 53;
 
-    let access = |why| StateError::Access { path: directory.to_owned(), why };
+    let access = |why| StateError::unreadable(directory, why);
     let mut numbers = Vec::new();
     for file in fs::read_dir(directory).map_err(access)? {
         let file = file.map_err(access)?;

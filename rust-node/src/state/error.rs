@@ -10,7 +10,7 @@ use thiserror::Error;
 #[derive(Debug, Error)]
 pub enum StateError {
     /// The node cannot read or write the directory or a file in it.
-    #[error("{}: {why}; {}", path.display(), remedy(why))]
+    #[error("{}", describe_access(path, why))]
     Access {
         /// The file or directory.
         path: PathBuf,
@@ -62,6 +62,11 @@ impl StateError {
         Self::Access { path: directory.to_owned(), why }
     }
 
+    pub(super) fn unreadable(path: &Path, why: io::Error) -> Self {
+        let why = io::Error::new(why.kind(), Unreadable(why));
+        Self::Access { path: path.to_owned(), why }
+    }
+
     /// The error without its remedy.
     pub(crate) fn cause(&self) -> String {
         match self {
@@ -82,21 +87,31 @@ impl StateError {
 #[error("cannot start a thread for the state directory: {0}")]
 struct ThreadRefused(io::Error);
 
-fn remedy(why: &io::Error) -> &'static str {
-    if why.get_ref().is_some_and(|cause| cause.is::<ThreadRefused>()) {
-        return "check the process's limits on threads and memory";
-    }
+#[derive(Debug, Error)]
+#[error(transparent)]
+struct Unreadable(io::Error);
 
-    match why.kind() {
-        io::ErrorKind::InvalidData => "upgrade the node, or use another state directory",
-        _ => "check that the state directory is writable and the disk is not full",
-    }
+fn describe_access(path: &Path, why: &io::Error) -> String {
+    let is_read = why.get_ref().is_some_and(|cause| cause.is::<Unreadable>());
+    let lacks_thread = why.get_ref().is_some_and(|cause| cause.is::<ThreadRefused>());
+    let remedy = if lacks_thread || why.kind() == io::ErrorKind::OutOfMemory {
+        "check the process's limits on threads and memory"
+    } else if is_read {
+        "check its owner and mode"
+    } else if why.kind() == io::ErrorKind::InvalidData {
+        "upgrade the node, or use another state directory"
+    } else {
+        "check that the state directory is writable and the disk is not full"
+    };
+
+    let action = if is_read { "cannot read " } else { "" };
+    format!("{action}{}: {why}; {remedy}", path.display())
 }
 
 /// Reads a file of the state directory. `None` if there is no file.
 pub(super) fn read_text(path: &Path) -> Result<Option<Vec<u8>>, StateError> {
     match fs::read(path) {
         Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(None),
-        read => read.map(Some).map_err(|why| StateError::Access { path: path.to_owned(), why }),
+        read => read.map(Some).map_err(|why| StateError::unreadable(path, why)),
     }
 }

@@ -326,6 +326,10 @@ fn describe_damage(text: &[u8]) -> String {
     if text.is_empty() {
         return "the file is empty".to_owned();
     }
+    // These are the byte-order marks, and `{` without one. A crash can leave other zero bytes.
+    if let [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] | [b'{', 0, ..] | [0, b'{', ..] = text {
+        return "the file is UTF-16; save it as UTF-8".to_owned();
+    }
     if Fields::read(text).and_then(|file| file.content()).is_some() {
         return "none of its entries is valid".to_owned();
     }

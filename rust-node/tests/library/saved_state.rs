@@ -77,6 +77,26 @@ async fn a_node_that_is_its_own_seed_does_not_start_with_a_damaged_state() {
 }
 
 #[tokio::test]
+async fn a_start_names_the_cause_if_the_state_is_unreadable_or_in_utf_16() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("state.json");
+    let error = async || builder(directory.path()).start().await.unwrap_err().to_string();
+
+    for text in [&b"\xFF\xFE{\0}\0"[..], b"\0{\0}"] {
+        fs::write(&file, text).unwrap();
+        let error = error().await;
+        assert!(error.contains("the file is UTF-16"), "{error}");
+    }
+
+    // Not even root can read a directory as a file.
+    fs::remove_file(&file).unwrap();
+    fs::create_dir(&file).unwrap();
+    let error = error().await;
+    assert!(error.starts_with(&format!("cannot read {}", file.display())), "{error}");
+    assert!(error.ends_with("check its owner and mode"), "{error}");
+}
+
+#[tokio::test]
 async fn a_node_with_a_seed_recovers_from_a_damaged_state_and_keeps_every_damaged_file() {
     let directory = tempfile::tempdir().unwrap();
     let peer = start().await;
