@@ -14,6 +14,7 @@ use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 
 use super::calls::Call;
+use super::gate::Gate;
 use super::host::{self, Host, Run};
 use super::node::{Node, absolute, milliseconds};
 use super::seeds::{self, Resolver, Seed, Seeds};
@@ -132,8 +133,9 @@ impl NodeBuilder {
 
     /// Saves the node's entries and its members' addresses in `directory`, and restores them after
     /// a restart. Each node needs its own directory. A write is in a journal before it returns, and
-    /// on the disk within a second. Registrations are not saved. A relative path is resolved now,
-    /// so a later change of the working directory has no effect.
+    /// on the disk within a second. If the disk stalls for a second, writes stop waiting for it.
+    /// Registrations are not saved. A relative path is resolved now, so a later change of the
+    /// working directory has no effect.
     ///
     /// Only the node's user can read the files. If the saved state is damaged, the node starts only
     /// if it has a seed node other than itself, and is then not ready until it has synced with a peer.
@@ -266,7 +268,7 @@ impl NodeBuilder {
         let running = Arc::new(running);
 
         let saving = saver.zip(state_dir).map(|(saver, directory)| {
-            spawn_savers(saver, &reports, &calls, Arc::clone(&running))
+            spawn_savers(saver, &directory, &reports, &calls, Arc::clone(&running))
                 .map_err(|why| StateError::thread_refused(&directory, why))
         });
         let saving = saving.transpose().inspect_err(|_| workers.stop())?;
@@ -327,14 +329,19 @@ async fn on_own_thread(
     loader.join().map_err(panicked)?
 }
 
-/// Starts the threads that sync the journal and save snapshots.
+/// Starts the threads that append to the journal, sync it, and save snapshots.
 fn spawn_savers(
     saver: Saver,
+    directory: &Path,
     reports: &Arc<Reports>,
     calls: &mpsc::Sender<Call>,
     running: Arc<mpsc::Receiver<()>>,
 ) -> io::Result<Saving> {
-    let journal = saver.journal();
+    // If a later thread is refused, dropping the gate ends the first.
+    let gate = Gate::new(saver.queue(), directory.to_owned());
+    let appended = saver.journal();
+    reports.workers.try_spawn(calls, move |_| appended.keep_appending())?;
+
     let synced = saver.journal();
     reports.workers.try_spawn(calls, move |worker| state::keep_synced(&synced, worker))?;
 
@@ -347,7 +354,7 @@ fn spawn_savers(
         // `stopped` must wait for the directory's lock even if the runtime has shut down.
         drop(running);
     })?;
-    Ok(Saving { journal, last_state })
+    Ok(Saving { gate, last_state })
 }
 
 /// A machine that continues from a state directory.

@@ -5,8 +5,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use tokio::sync::oneshot;
 
+use super::gate::Gate;
 use crate::protocol::{Machine, Now};
-use crate::state::Journal;
 
 /// A call that is queued for the task.
 pub(super) type Call = Box<dyn FnOnce(&mut Turn<'_>) + Send>;
@@ -18,7 +18,7 @@ pub(super) type Caller<T> = oneshot::Sender<T>;
 pub(super) struct Turn<'a> {
     pub(super) machine: &'a mut Machine,
     pub(super) now: Now,
-    pub(super) journal: Option<&'a Journal>,
+    pub(super) gate: Option<&'a mut Gate>,
     pub(super) postponed: &'a mut Postponed,
 }
 
@@ -34,18 +34,18 @@ pub(super) struct Postponed {
 
 impl Turn<'_> {
     /// Runs a call, and sends its result to the caller once its writes are in the journal.
-    pub(super) fn answer<T>(
+    pub(super) fn answer<T: Send + 'static>(
         &mut self,
         caller: Caller<T>,
         call: impl FnOnce(&mut Machine, Now) -> T,
     ) {
         let result = call(self.machine, self.now);
-        if let Some(journal) = self.journal {
-            journal.record(self.machine);
-        }
-
         // Sending fails if the caller was cancelled, and otherwise runs the caller's waker.
-        isolate_waker(|| drop(caller.send(result)));
+        let answer = move || isolate_waker(|| drop(caller.send(result)));
+
+        let Some(gate) = &mut self.gate else { return answer() };
+        let has_written = gate.record(self.machine);
+        if has_written { gate.hold_answer(Box::new(answer)) } else { answer() }
     }
 
     /// Runs a call at the end of the next turn, which comes by `deadline`.

@@ -3,6 +3,7 @@
 mod builder;
 mod calls;
 pub(crate) mod error;
+mod gate;
 mod host;
 mod inbox;
 mod log;

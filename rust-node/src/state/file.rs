@@ -11,7 +11,7 @@ use mumbai_gossip_proto::internal::shell_advice;
 use super::chain::Chain;
 use super::error::{StateError, read_text};
 use super::format::{self, Content, Fields, VERSION};
-use super::journal::{Journal, Sequel};
+use super::journal::Journal;
 use super::lock::{FILE_MODE, StateLock};
 use crate::atomic_file::Replacement;
 use crate::protocol::Snapshot;
@@ -107,7 +107,7 @@ impl StateFile {
         Journal::open(&self.directory, Arc::clone(&self.lock), &found.chain)
     }
 
-    fn access(&self, why: io::Error) -> StateError {
+    pub(super) fn access(&self, why: io::Error) -> StateError {
         StateError::Access { path: self.path.clone(), why }
     }
 
@@ -195,15 +195,12 @@ impl StateFile {
         matches!(error, StateError::Access { why, .. } if is_survivable(why, &self.path))
     }
 
-    /// Replaces the snapshot, and returns its size in bytes.
-    pub(crate) fn write(&self, snapshot: &Snapshot, sequel: &Sequel) -> Result<u64, StateError> {
+    /// Replaces the snapshot, which the journal `sequel` follows. Returns its size in bytes.
+    pub(crate) fn write(&self, snapshot: &Snapshot, sequel: u64) -> Result<u64, StateError> {
         self.lock.keep().ok_or_else(|| StateError::InUse(self.directory.clone()))?;
 
-        // Replaying only the beginning of a reused journal would undo a part of the snapshot.
-        let synced = sequel.reused.as_ref().map_or(Ok(()), |journal| journal.sync_data());
-        let encode =
-            |file: &mut dyn Write| format::encode(&self.cluster, snapshot, sequel.number, file);
-        synced.and_then(|()| self.replace(&self.path, encode)).map_err(|why| self.access(why))?;
+        let encode = |file: &mut dyn Write| format::encode(&self.cluster, snapshot, sequel, file);
+        self.replace(&self.path, encode).map_err(|why| self.access(why))?;
         Ok(fs::metadata(&self.path).map_or(0, |file| file.len()))
     }
 

@@ -14,14 +14,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use super::chain::{Chain, numbers_in, path_of};
 use super::error::StateError;
 use super::lock::{FILE_MODE, StateLock, is_at};
+use super::queue::Queue;
 use crate::atomic_file::{create_anew, sync_directory};
-use crate::protocol::Machine;
+use crate::wire::Entry;
 
-/// The journal of a running node. The node's task appends to it, and other threads do the rest.
+/// The journal of a running node. Only the state directory's threads use it.
 #[derive(Debug)]
 pub(crate) struct Journal {
     directory: PathBuf,
     lock: Arc<StateLock>,
+    queue: Arc<Queue>,
+    /// This is held during file operations.
     current: Mutex<Current>,
 }
 
@@ -36,19 +39,17 @@ struct Current {
     /// The bytes appended since the last snapshot was taken.
     bytes: u64,
     /// Why the journal lacks an entry that was stored since then.
-    failure: Option<io::ErrorKind>,
+    failure: Option<Failure>,
     /// The files with new lines, which can include earlier journals.
     unsynced: Vec<Arc<File>>,
     has_unsynced_name: bool,
 }
 
-/// The journal that follows a snapshot.
-pub(crate) struct Sequel {
-    pub(crate) number: u64,
-    /// The file, if it already has lines from before the snapshot.
-    pub(crate) reused: Option<Arc<File>>,
-    /// Why the journal before the snapshot is incomplete.
-    pub(crate) failure: Option<StateError>,
+#[derive(Debug, Clone, Copy)]
+enum Failure {
+    Io(io::ErrorKind),
+    /// The queue was full.
+    Overflow,
 }
 
 impl Journal {
@@ -56,7 +57,8 @@ impl Journal {
     /// otherwise become a part of the chain.
     pub(super) fn open(directory: &Path, lock: Arc<StateLock>, chain: &Chain) -> Self {
         let current = Mutex::new(Current { number: chain.next, ..Current::default() });
-        let journal = Self { directory: directory.to_owned(), lock, current };
+        let journal =
+            Self { directory: directory.to_owned(), lock, queue: Arc::default(), current };
         journal.remove_files(|number| !chain.numbers.contains(&number));
         journal
     }
@@ -65,26 +67,37 @@ impl Journal {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Appends the entries that the machine has stored since the last call. A failure is only
-    /// recorded, because a failing disk must not refuse a write.
-    pub(crate) fn record(&self, machine: &mut Machine) {
-        let entries = machine.take_stored();
-        if entries.is_empty() {
-            return;
-        }
+    pub(super) fn queue(&self) -> Arc<Queue> {
+        Arc::clone(&self.queue)
+    }
 
+    /// Appends entries until the queue is closed. This has its own thread, because a write waits
+    /// for its line, and must not wait for a slow sync or snapshot.
+    pub(crate) fn keep_appending(&self) {
+        while self.queue.wait_for_entries() {
+            self.append_queued(&mut self.current());
+        }
+    }
+
+    /// Empties the queue. A failure is only recorded, because a failing disk must not refuse a
+    /// write.
+    fn append_queued(&self, current: &mut Current) {
+        self.queue.drain(|batch| {
+            if let Err(why) = self.append(current, &batch.entries) {
+                current.failure = Some(Failure::Io(why.kind()));
+            }
+            if batch.has_overflowed {
+                current.failure = Some(Failure::Overflow);
+            }
+        });
+    }
+
+    fn append(&self, current: &mut Current, entries: &[Arc<Entry>]) -> io::Result<()> {
         let mut lines = String::new();
         for entry in entries {
             lines.extend(["\n{", &entry.canonical(), "}"]);
         }
 
-        let mut current = self.current();
-        if let Err(why) = self.append(&mut current, &lines) {
-            current.failure = Some(why.kind());
-        }
-    }
-
-    fn append(&self, current: &mut Current, lines: &str) -> io::Result<()> {
         let file = match &current.file {
             Some(file) => Arc::clone(file),
             None => {
@@ -113,12 +126,24 @@ impl Journal {
 
         for file in files {
             if let Err(why) = file.sync_data() {
-                self.current().failure = Some(why.kind());
+                self.current().failure = Some(Failure::Io(why.kind()));
             }
         }
         if has_unsynced_name {
             sync_directory(&self.directory);
         }
+    }
+
+    /// Brings every entry that has entered the queue to the disk.
+    pub(super) fn drain_and_sync(&self) -> io::Result<()> {
+        let mut current = self.current();
+        self.append_queued(&mut current);
+        let file = current.file.clone();
+        drop(current);
+
+        // `sync` alone would not wait for a sync that another thread has begun.
+        let synced = file.map_or(Ok(()), |file| file.sync_data());
+        synced.inspect_err(|why| self.current().failure = Some(Failure::Io(why.kind())))
     }
 
     /// Lets go of a file that was removed, or whose directory belongs to another node by now.
@@ -127,7 +152,7 @@ impl Journal {
         let mut current = self.current();
         let path = path_of(&self.directory, current.number);
         if current.file.take_if(|file| !has_directory || !is_at(file, &path)).is_some() {
-            current.failure = Some(io::ErrorKind::NotFound);
+            current.failure = Some(Failure::Io(io::ErrorKind::NotFound));
         }
     }
 
@@ -139,17 +164,21 @@ impl Journal {
     /// Why the journal lacks an entry that was stored since the last snapshot was taken.
     pub(crate) fn failure(&self) -> Option<StateError> {
         let current = self.current();
-        let why = current.failure?.into();
+        let why = match current.failure? {
+            Failure::Io(kind) => kind.into(),
+            Failure::Overflow => io::Error::new(io::ErrorKind::TimedOut, "the disk is too slow"),
+        };
         Some(StateError::Access { path: path_of(&self.directory, current.number), why })
     }
 
-    /// Chooses the journal that follows a snapshot. Take that snapshot in the same step.
+    /// Chooses the journal that follows a snapshot, and returns its number. Take that snapshot
+    /// afterward, so that each entry is in the snapshot or in this journal.
     ///
     /// After a failed save, the journal stays, or a full disk would get a new file every second.
     /// Its older lines do no harm to the newer snapshot, unless a later line is missing.
-    pub(crate) fn switch(&self) -> Sequel {
-        let failure = self.failure();
+    pub(crate) fn switch(&self) -> u64 {
         let mut current = self.current();
+        self.append_queued(&mut current);
         let is_reusable = current.awaits_snapshot && current.failure.is_none();
         if current.has_lines && !is_reusable {
             current.number += 1;
@@ -160,13 +189,13 @@ impl Journal {
         current.awaits_snapshot = true;
         current.bytes = 0;
         current.failure = None;
-        Sequel { number: current.number, reused: current.file.clone(), failure }
+        current.number
     }
 
     /// Removes the journals that the saved snapshot has replaced.
-    pub(crate) fn on_saved(&self, sequel: &Sequel) {
+    pub(crate) fn on_saved(&self, sequel: u64) {
         self.current().awaits_snapshot = false;
-        self.remove_files(|number| number != sequel.number);
+        self.remove_files(|number| number != sequel);
     }
 
     /// A journal that cannot be removed only takes up space.

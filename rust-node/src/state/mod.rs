@@ -14,11 +14,12 @@ mod file;
 mod format;
 mod journal;
 mod lock;
+mod queue;
 mod saver;
 
 pub use error::StateError;
 pub(crate) use file::StateFile;
 #[cfg(feature = "node-cli")]
 pub(crate) use file::inspect;
-pub(crate) use journal::Journal;
+pub(crate) use queue::{Progress, Queue};
 pub(crate) use saver::{Save, Saver, keep_synced};

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use super::error::StateError;
 use super::file::StateFile;
-use super::journal::{Journal, Sequel};
+use super::journal::Journal;
+use super::queue::Queue;
 use crate::protocol::{Machine, Snapshot};
 use crate::runtime::{Interval, Worker};
 
@@ -22,17 +23,26 @@ const ALLOWANCE: u128 = 100;
 /// The state of a running node, on its way to the file.
 pub(crate) struct Save {
     snapshot: Snapshot,
-    sequel: Sequel,
+    stage: Stage,
+}
+
+impl Save {
+    pub(crate) fn of(machine: &Machine) -> Self {
+        Self { snapshot: machine.snapshot(), stage: Stage::of(machine) }
+    }
+}
+
+/// What decides whether a node's state may be saved, and needs to be.
+#[derive(Clone, Copy)]
+struct Stage {
     revision: u64,
     is_synchronized: bool,
     is_loaded: bool,
 }
 
-impl Save {
-    pub(crate) fn of(machine: &Machine, journal: &Journal) -> Self {
+impl Stage {
+    fn of(machine: &Machine) -> Self {
         Self {
-            snapshot: machine.snapshot(),
-            sequel: journal.switch(),
             revision: machine.revision(),
             is_synchronized: machine.is_synchronized(),
             is_loaded: machine.is_loaded(),
@@ -72,7 +82,7 @@ impl Saver {
         let journal = Arc::new(journal);
         let mut saver = Self { file, journal, saved: None, awaits_sync: was_damaged };
 
-        if !was_damaged && let Err(error) = saver.save(Save::of(machine, &saver.journal)) {
+        if !was_damaged && let Err(error) = saver.save(|| Some(Save::of(machine))) {
             if !saver.file.survives(&error) {
                 return Err(error);
             }
@@ -83,6 +93,10 @@ impl Saver {
 
     pub(crate) fn journal(&self) -> Arc<Journal> {
         Arc::clone(&self.journal)
+    }
+
+    pub(crate) fn queue(&self) -> Arc<Queue> {
+        self.journal.queue()
     }
 
     /// Saves snapshots, and blocks until the node stops. A node that stops cleanly sends its final
@@ -104,12 +118,12 @@ impl Saver {
             }
 
             self.journal.check_file();
-            let is_loaded = worker.call(|machine, _| machine.is_loaded()) == Some(true);
-            if is_loaded && touches.begin() {
+            let Some(stage) = worker.call(|machine, _| Stage::of(machine)) else { continue };
+            if stage.is_loaded && touches.begin() {
                 self.file.touch();
             }
 
-            if let Err(why) = self.save_if_due(worker) {
+            if let Err(why) = self.save_if_due(stage, worker) {
                 failures.fetch_add(1, Ordering::Relaxed);
                 if warnings.begin() {
                     tracing::warn!("{why}; retrying");
@@ -118,52 +132,59 @@ impl Saver {
         }
     }
 
-    fn save_if_due(&mut self, worker: &Worker) -> Result<(), StateError> {
+    fn may_save(&self, stage: Stage) -> bool {
+        !self.awaits_sync || stage.is_synchronized
+    }
+
+    fn is_due(&self, stage: Stage) -> bool {
         let is_intact = self.file.exists() && self.journal.failure().is_none();
-        let intact = if is_intact { self.saved } else { None };
-        if let Some(Saved { bytes, time, .. }) = intact {
-            let earned = u128::from(self.journal.bytes()) + time.elapsed().as_millis() * ALLOWANCE;
-            if earned < u128::from(bytes) {
-                return Ok(());
-            }
-        }
+        let Some(Saved { revision, bytes, time }) = self.saved.filter(|_| is_intact) else {
+            return true;
+        };
 
-        let journal = self.journal();
-        let awaits_sync = self.awaits_sync;
-        let save = worker.call(move |machine, _| {
-            let has_changed = intact.is_none_or(|saved| saved.revision != machine.revision());
-            let may_save = !awaits_sync || machine.is_synchronized();
-            (has_changed && may_save).then(|| Save::of(machine, &journal))
-        });
+        let earned = u128::from(self.journal.bytes()) + time.elapsed().as_millis() * ALLOWANCE;
+        earned >= u128::from(bytes) && revision != stage.revision
+    }
 
-        match save.flatten() {
-            Some(save) => self.save(save),
-            None if awaits_sync => self.journal.failure().map_or(Ok(()), Err),
-            None => Ok(()),
+    fn save_if_due(&mut self, stage: Stage, worker: &Worker) -> Result<(), StateError> {
+        if !self.may_save(stage) {
+            self.journal.failure().map_or(Ok(()), Err)
+        } else if self.is_due(stage) {
+            self.save(|| worker.call(|machine, _| Save::of(machine)))
+        } else {
+            Ok(())
         }
     }
 
     /// Saves even an unchanged state, because the file may have been removed since the last check.
     fn save_last(&mut self, save: Save) -> Result<(), StateError> {
-        if save.is_loaded {
+        if save.stage.is_loaded {
             self.file.touch();
         }
 
-        let result = if self.awaits_sync && !save.is_synchronized {
-            save.sequel.failure.map_or(Ok(()), Err)
+        let result = if self.may_save(save.stage) {
+            self.save(|| Some(save)).inspect(|()| self.journal.remove_files(|_| true))
         } else {
-            self.save(save).inspect(|()| self.journal.remove_files(|_| true))
+            let _ = self.journal.drain_and_sync();
+            self.journal.failure().map_or(Ok(()), Err)
         };
         result.inspect_err(|why| tracing::error!("{why}; the latest changes were not saved"))
     }
 
-    fn save(&mut self, Save { snapshot, sequel, revision, .. }: Save) -> Result<(), StateError> {
+    /// Saves the state that `take` returns, unless the node has stopped meanwhile.
+    fn save(&mut self, take: impl FnOnce() -> Option<Save>) -> Result<(), StateError> {
         self.saved = None;
+        let sequel = self.journal.switch();
+        let Some(Save { snapshot, stage }) = take() else { return Ok(()) };
         let time = Instant::now();
-        let bytes = self.file.write(&snapshot, &sequel)?;
 
-        self.journal.on_saved(&sequel);
-        self.saved = Some(Saved { revision, bytes, time });
+        // The journal can have lines from before the snapshot. Replaying only some of those would
+        // undo a part of the snapshot.
+        self.journal.drain_and_sync().map_err(|why| self.file.access(why))?;
+        let bytes = self.file.write(&snapshot, sequel)?;
+
+        self.journal.on_saved(sequel);
+        self.saved = Some(Saved { revision: stage.revision, bytes, time });
         self.awaits_sync = false;
         Ok(())
     }
