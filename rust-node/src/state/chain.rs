@@ -16,6 +16,8 @@ pub(super) struct Chain {
     pub(super) numbers: Vec<u64>,
     /// The journal with which the node continues.
     pub(super) next: u64,
+    /// Whether the next start would replay that journal even without another snapshot.
+    pub(super) is_linked: bool,
 }
 
 impl Chain {
@@ -23,23 +25,22 @@ impl Chain {
     /// no backup of an earlier snapshot names the same journal.
     pub(super) fn empty() -> Self {
         let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        Self { numbers: Vec::new(), next: u64::try_from(time.as_micros()).unwrap_or(0).max(1) }
+        let next = u64::try_from(time.as_micros()).unwrap_or(0).max(1);
+        Self { numbers: Vec::new(), next, is_linked: false }
     }
 
     /// The journals from `first` on, up to the first that is missing.
     pub(super) fn starting_at(directory: &Path, first: u64) -> Result<Self, StateError> {
         let existing = numbers_in(directory)?;
         let numbers: Vec<_> = (first..).take_while(|number| existing.contains(number)).collect();
-        Ok(Self { next: first + numbers.len() as u64, numbers })
+        Ok(Self { next: first + numbers.len() as u64, numbers, is_linked: true })
     }
 
     /// All journals, for a directory whose snapshot is damaged.
     pub(super) fn all(directory: &Path) -> Result<Self, StateError> {
         let numbers = numbers_in(directory)?;
-        Ok(numbers
-            .last()
-            .copied()
-            .map_or_else(Self::empty, |last| Self { numbers, next: last + 1 }))
+        let next = numbers.last().map_or_else(|| Self::empty().next, |last| last + 1);
+        Ok(Self { numbers, next, is_linked: true })
     }
 
     /// Applies the journals to the entries of a snapshot. The last line of a key wins, whatever its

@@ -28,6 +28,13 @@ pub(crate) struct StateFile {
     last_run: Option<SystemTime>,
 }
 
+/// An attempt to write a file.
+pub(super) struct FailedWrite {
+    pub(super) why: StateError,
+    /// How much room the attempt took up before it was removed again.
+    pub(super) bytes: u64,
+}
+
 /// What a node finds in its state directory.
 pub(crate) struct Found {
     /// The last snapshot, with the entries of its journals.
@@ -127,7 +134,7 @@ impl StateFile {
         if let Some(skipped) = describe_skipped(&self.path, &content.skipped) {
             // Keep a copy, because the next write omits the skipped items.
             let copy = self.free_name_for_copy();
-            self.replace(&copy, |file| file.write_all(&text)).map_err(|why| self.access(why))?;
+            self.replace(&copy, |file| file.write_all(&text)).map_err(|failed| failed.why)?;
             tracing::warn!("{skipped}; saved a copy of the file as {}", copy.display());
         }
         Found::intact(&self.directory, content)
@@ -144,7 +151,7 @@ impl StateFile {
         let copy = self.free_name_for_copy();
         // A symbolic link may lead out of the directory.
         if self.path.is_symlink() || self.link_to(&copy).is_err() {
-            self.replace(&copy, |file| file.write_all(text)).map_err(|why| self.access(why))?;
+            self.replace(&copy, |file| file.write_all(text)).map_err(|failed| failed.why)?;
         }
         // If this fails, the damaged file serves as well as an empty one.
         let _ = self.replace(&self.path, |_| Ok(()));
@@ -196,26 +203,33 @@ impl StateFile {
     }
 
     /// Replaces the snapshot, which the journal `sequel` follows. Returns its size in bytes.
-    pub(crate) fn write(&self, snapshot: &Snapshot, sequel: u64) -> Result<u64, StateError> {
-        self.lock.keep().ok_or_else(|| StateError::InUse(self.directory.clone()))?;
+    pub(super) fn write(&self, snapshot: &Snapshot, sequel: u64) -> Result<u64, FailedWrite> {
+        if !self.lock.keep() {
+            return Err(FailedWrite { why: StateError::InUse(self.directory.clone()), bytes: 0 });
+        }
 
         let encode = |file: &mut dyn Write| format::encode(&self.cluster, snapshot, sequel, file);
-        self.replace(&self.path, encode).map_err(|why| self.access(why))?;
-        Ok(fs::metadata(&self.path).map_or(0, |file| file.len()))
+        self.replace(&self.path, encode)
     }
 
-    /// Atomically replaces a file in the state directory.
+    /// Atomically replaces a file in the state directory, and returns its size in bytes.
     fn replace(
         &self,
         target: &Path,
         write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
-    ) -> io::Result<()> {
+    ) -> Result<u64, FailedWrite> {
+        let failed = |why, bytes| FailedWrite { why: self.access(why), bytes };
         // The directory is locked, so the name can be fixed, and crashes leave no files piling up.
-        let replacement = Replacement::create(self.path.with_extension("json.new"), FILE_MODE)?;
+        let replacement = Replacement::create(self.path.with_extension("json.new"), FILE_MODE);
+        let replacement = replacement.map_err(|why| failed(why, 0))?;
+
         let mut file = BufWriter::new(replacement.file());
-        write(&mut file)?;
-        file.into_inner()?;
-        replacement.commit(target)
+        let written = write(&mut file).and_then(|()| file.flush());
+        drop(file);
+
+        let bytes = replacement.file().metadata().map_or(0, |file| file.len());
+        written.and_then(|()| replacement.commit(target)).map_err(|why| failed(why, bytes))?;
+        Ok(bytes)
     }
 }
 

@@ -40,6 +40,10 @@ struct Current {
     bytes: u64,
     /// Why the journal lacks an entry that was stored since then.
     failure: Option<Failure>,
+    /// The journals that this node has replayed or written, and that no snapshot has replaced.
+    needed: Vec<u64>,
+    /// Whether the snapshot in the file and its journals lack an entry from before the last switch.
+    has_gap: bool,
     /// The files with new lines, which can include earlier journals.
     unsynced: Vec<Arc<File>>,
     has_unsynced_name: bool,
@@ -56,7 +60,12 @@ impl Journal {
     /// Continues after the journals that were replayed, and removes all others, which could
     /// otherwise become a part of the chain.
     pub(super) fn open(directory: &Path, lock: Arc<StateLock>, chain: &Chain) -> Self {
-        let current = Mutex::new(Current { number: chain.next, ..Current::default() });
+        let current = Mutex::new(Current {
+            number: chain.next,
+            needed: chain.numbers.clone(),
+            has_gap: !chain.is_linked,
+            ..Current::default()
+        });
         let journal =
             Self { directory: directory.to_owned(), lock, queue: Arc::default(), current };
         journal.remove_files(|number| !chain.numbers.contains(&number));
@@ -103,6 +112,7 @@ impl Journal {
             None => {
                 self.lock.keep().ok_or(io::ErrorKind::ResourceBusy)?;
                 let file = create_anew(&path_of(&self.directory, current.number), FILE_MODE)?;
+                current.needed.push(current.number);
                 current.has_unsynced_name = true;
                 Arc::clone(current.file.insert(Arc::new(file)))
             }
@@ -171,6 +181,18 @@ impl Journal {
         Some(StateError::Access { path: path_of(&self.directory, current.number), why })
     }
 
+    /// Whether the snapshot in the file and its journals hold every entry that has been queued.
+    pub(super) fn is_complete(&self) -> bool {
+        let is_synced = self.drain_and_sync().is_ok();
+        self.sync();
+        self.check_file();
+
+        let current = self.current();
+        let exists = |number: &u64| path_of(&self.directory, *number).is_file();
+        let has_all_lines = is_synced && !current.has_gap && current.failure.is_none();
+        has_all_lines && self.lock.keep() && current.needed.iter().all(exists)
+    }
+
     /// Chooses the journal that follows a snapshot, and returns its number. Take that snapshot
     /// afterward, so that each entry is in the snapshot or in this journal.
     ///
@@ -188,13 +210,18 @@ impl Journal {
 
         current.awaits_snapshot = true;
         current.bytes = 0;
-        current.failure = None;
+        current.has_gap |= current.failure.take().is_some();
         current.number
     }
 
     /// Removes the journals that the saved snapshot has replaced.
     pub(crate) fn on_saved(&self, sequel: u64) {
-        self.current().awaits_snapshot = false;
+        let mut current = self.current();
+        current.awaits_snapshot = false;
+        current.has_gap = false;
+        current.needed.retain(|number| *number == sequel);
+        drop(current);
+
         self.remove_files(|number| number != sequel);
     }
 

@@ -1,5 +1,6 @@
 //! The threads that save a running node's snapshots, and sync its journal.
 
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -18,7 +19,10 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
 /// The bytes per millisecond that snapshots may cost beyond the journal's. A store of up to 100 kB
 /// is therefore saved every second.
-const ALLOWANCE: u128 = 100;
+///
+/// This paces failed snapshots too, by the bytes that they wrote. Each of them fills a tight disk
+/// for a moment, in which an append would fail.
+const ALLOWANCE: u64 = 100;
 
 /// The state of a running node, on its way to the file.
 pub(crate) struct Save {
@@ -56,6 +60,8 @@ pub(crate) struct Saver {
     journal: Arc<Journal>,
     /// `None` until a save has succeeded, and after one has failed.
     saved: Option<Saved>,
+    /// No snapshot is due before this time.
+    retry_at: Instant,
     /// Whether the file is still damaged. Only a node that has synced may replace it, or a later
     /// run would be ready with an incomplete store.
     awaits_sync: bool,
@@ -80,7 +86,8 @@ impl Saver {
         // This starts the machine's list for the journal.
         machine.take_stored();
         let journal = Arc::new(journal);
-        let mut saver = Self { file, journal, saved: None, awaits_sync: was_damaged };
+        let mut saver =
+            Self { file, journal, saved: None, retry_at: Instant::now(), awaits_sync: was_damaged };
 
         if !was_damaged && let Err(error) = saver.save(|| Some(Save::of(machine))) {
             if !saver.file.survives(&error) {
@@ -139,11 +146,11 @@ impl Saver {
     fn is_due(&self, stage: Stage) -> bool {
         let is_intact = self.file.exists() && self.journal.failure().is_none();
         let Some(Saved { revision, bytes, time }) = self.saved.filter(|_| is_intact) else {
-            return true;
+            return Instant::now() >= self.retry_at;
         };
 
-        let earned = u128::from(self.journal.bytes()) + time.elapsed().as_millis() * ALLOWANCE;
-        earned >= u128::from(bytes) && revision != stage.revision
+        let unearned = bytes.saturating_sub(self.journal.bytes());
+        time.elapsed() >= pause_for(unearned) && revision != stage.revision
     }
 
     fn save_if_due(&mut self, stage: Stage, worker: &Worker) -> Result<(), StateError> {
@@ -163,12 +170,30 @@ impl Saver {
         }
 
         let result = if self.may_save(save.stage) {
-            self.save(|| Some(save)).inspect(|()| self.journal.remove_files(|_| true))
+            self.save_last_snapshot(save)
+        } else if self.is_complete() {
+            Ok(())
         } else {
-            let _ = self.journal.drain_and_sync();
-            self.journal.failure().map_or(Ok(()), Err)
+            let removed = || self.file.access(io::ErrorKind::NotFound.into());
+            Err(self.journal.failure().unwrap_or_else(removed))
         };
         result.inspect_err(|why| tracing::error!("{why}; the latest changes were not saved"))
+    }
+
+    fn save_last_snapshot(&mut self, save: Save) -> Result<(), StateError> {
+        match self.save(|| Some(save)) {
+            Ok(()) => self.journal.remove_files(|_| true),
+            Err(why) if self.is_complete() => {
+                tracing::warn!("{}; the journal has the latest changes", why.cause());
+            }
+            Err(why) => return Err(why),
+        }
+        Ok(())
+    }
+
+    /// Whether the next start would restore every entry.
+    fn is_complete(&self) -> bool {
+        self.file.exists() && self.journal.is_complete()
     }
 
     /// Saves the state that `take` returns, unless the node has stopped meanwhile.
@@ -181,13 +206,21 @@ impl Saver {
         // The journal can have lines from before the snapshot. Replaying only some of those would
         // undo a part of the snapshot.
         self.journal.drain_and_sync().map_err(|why| self.file.access(why))?;
-        let bytes = self.file.write(&snapshot, sequel)?;
+        let bytes = self.file.write(&snapshot, sequel).map_err(|failed| {
+            self.retry_at = Instant::now() + pause_for(failed.bytes);
+            failed.why
+        })?;
 
         self.journal.on_saved(sequel);
         self.saved = Some(Saved { revision: stage.revision, bytes, time });
         self.awaits_sync = false;
         Ok(())
     }
+}
+
+/// The time in which a node earns a snapshot of this size.
+fn pause_for(bytes: u64) -> Duration {
+    Duration::from_millis(bytes / ALLOWANCE)
 }
 
 /// Syncs the journal until the node stops. This has its own thread, so that it waits neither for a

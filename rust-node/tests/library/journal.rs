@@ -6,7 +6,7 @@ use std::net::UdpSocket;
 use std::path::Path;
 use std::time::Duration;
 
-use mumbai_gossip::{Node, StartError, StateError};
+use mumbai_gossip::{Node, StartError, StateError, StopError};
 use serde_json::{Value, json};
 
 use crate::saved_state::{builder, obstruct_saves};
@@ -93,6 +93,20 @@ async fn failing_snapshots_lose_nothing_and_do_not_pile_up_journals() {
 
     assert_eq!(journals(directory.path()).len(), 2);
     assert_eq!(restored(directory.path()).await, json!({"0": 1, "1": 1, "2": 1}));
+}
+
+#[tokio::test]
+async fn a_stop_whose_snapshot_fails_succeeds_only_while_the_journals_hold_every_write() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = builder(directory.path()).start().await.unwrap();
+    obstruct_saves(directory.path());
+    node.try_set("k", json!(1)).await.unwrap();
+    node.stop().await.unwrap();
+    assert_eq!(restored(directory.path()).await, json!({"k": 1}));
+
+    let node = builder(directory.path()).start().await.unwrap();
+    fs::remove_file(directory.path().join(&journals(directory.path())[0])).unwrap();
+    assert_matches!(node.stop().await, Err(StopError::NotSaved { .. }));
 }
 
 #[cfg(unix)]

@@ -140,8 +140,10 @@ async fn a_state_stays_damaged_across_restarts_until_the_node_has_synced() {
 #[tokio::test]
 async fn a_stop_that_neither_saves_nor_delivers_fails_once_after_releasing_everything() {
     let directory = tempfile::tempdir().unwrap();
-    let node = builder(directory.path()).start().await.unwrap();
+    // This snapshot names no journal, so only another snapshot could save the write.
+    write_old_state(directory.path(), r#""timestamp":8,"value":0"#);
     obstruct_saves(directory.path());
+    let node = builder(directory.path()).start().await.unwrap();
     node.try_set("k", json!(1)).await.unwrap();
 
     let error = soon(node.stop()).await.unwrap_err();
@@ -155,10 +157,11 @@ async fn a_stop_that_neither_saves_nor_delivers_fails_once_after_releasing_every
 #[tokio::test]
 async fn a_failed_save_does_not_fail_a_stop_that_peers_have_confirmed() {
     let directory = tempfile::tempdir().unwrap();
+    write_old_state(directory.path(), r#""timestamp":8,"value":0"#);
+    obstruct_saves(directory.path());
     let peer = start().await;
     let node = builder(directory.path()).seed(peer.local_addr().to_string());
     let node = node.start().await.unwrap();
-    obstruct_saves(directory.path());
 
     node.try_set("k", json!(1)).await.unwrap();
     soon(node.stop()).await.unwrap();
