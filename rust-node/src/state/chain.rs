@@ -64,7 +64,7 @@ impl Chain {
 }
 
 /// The valid entries of a journal. A crash can tear the last line, so that causes no warning.
-fn read_lines(path: &Path) -> Result<Vec<Entry>, StateError> {
+pub(super) fn read_lines(path: &Path) -> Result<Vec<Entry>, StateError> {
     let text = read_text(path)?.unwrap_or_default();
     let lines: Vec<_> = text.trim_ascii_end().split(|byte| *byte == b'\n').collect();
 

@@ -13,6 +13,7 @@ use super::error::{StateError, read_text};
 use super::format::{self, Content, Fields, VERSION};
 use super::journal::Journal;
 use super::lock::{FILE_MODE, StateLock};
+use super::strays::{self, Stray};
 use crate::atomic_file::Replacement;
 use crate::protocol::Snapshot;
 use crate::wire::Reason;
@@ -66,6 +67,11 @@ impl Found {
         chain.replay(directory, &mut snapshot.entries)?;
         Ok(Self { state: Some(snapshot), is_damaged: true, chain })
     }
+
+    fn strays(&self, directory: &Path) -> Vec<Stray> {
+        let restored = self.state.as_ref().map(|state| state.entries.as_slice());
+        strays::find(directory, &self.chain, restored.unwrap_or_default())
+    }
 }
 
 impl Drop for StateFile {
@@ -109,8 +115,12 @@ impl StateFile {
         self.path.exists()
     }
 
-    /// Opens the journal that continues what [`read`](Self::read) has found.
-    pub(crate) fn open_journal(&self, found: &Found) -> Journal {
+    /// Opens the journal that continues what [`read`](Self::read) has found, and clears all other
+    /// journals away.
+    pub(crate) fn open_journal(&self, found: &mut Found) -> Journal {
+        let remaining = strays::clear_away(&self.directory, found.strays(&self.directory));
+        strays::warn(&self.directory, &remaining);
+        strays::avoid(&mut found.chain, &remaining);
         Journal::open(&self.directory, Arc::clone(&self.lock), &found.chain)
     }
 
@@ -249,7 +259,10 @@ pub(crate) fn inspect(
         checked => checked.map_err(access)?,
     }
 
-    let Some(text) = read_text(path)? else { return Ok(None) };
+    let Some(text) = read_text(path)? else {
+        strays::warn(directory, &Found::nothing().strays(directory));
+        return Ok(None);
+    };
     // A node does not start unless it can keep an invalid file under another name.
     let found = if let Some(content) = parse(path, &text, cluster)? {
         if let Some(skipped) = describe_skipped(path, &content.skipped) {
@@ -269,6 +282,7 @@ pub(crate) fn inspect(
         Found::damaged(directory)?
     };
 
+    strays::warn(directory, &found.strays(directory));
     file.check_age(&found, retention);
     Ok(found.state)
 }

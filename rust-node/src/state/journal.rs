@@ -11,7 +11,7 @@ use std::mem;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::chain::{Chain, numbers_in, path_of};
+use super::chain::{Chain, path_of};
 use super::error::StateError;
 use super::lock::{FILE_MODE, StateLock, is_at};
 use super::queue::Queue;
@@ -57,8 +57,7 @@ enum Failure {
 }
 
 impl Journal {
-    /// Continues after the journals that were replayed, and removes all others, which could
-    /// otherwise become a part of the chain.
+    /// Continues after the journals that were replayed.
     pub(super) fn open(directory: &Path, lock: Arc<StateLock>, chain: &Chain) -> Self {
         let current = Mutex::new(Current {
             number: chain.next,
@@ -66,10 +65,7 @@ impl Journal {
             has_gap: !chain.is_linked,
             ..Current::default()
         });
-        let journal =
-            Self { directory: directory.to_owned(), lock, queue: Arc::default(), current };
-        journal.remove_files(|number| !chain.numbers.contains(&number));
-        journal
+        Self { directory: directory.to_owned(), lock, queue: Arc::default(), current }
     }
 
     fn current(&self) -> MutexGuard<'_, Current> {
@@ -219,16 +215,18 @@ impl Journal {
         let mut current = self.current();
         current.awaits_snapshot = false;
         current.has_gap = false;
-        current.needed.retain(|number| *number == sequel);
         drop(current);
 
         self.remove_files(|number| number != sequel);
     }
 
-    /// A journal that cannot be removed only takes up space.
+    /// Removes those of this node's own journals that are obsolete. A journal that cannot be removed
+    /// only takes up space.
     pub(crate) fn remove_files(&self, is_obsolete: impl Fn(u64) -> bool) {
-        for number in numbers_in(&self.directory).unwrap_or_default() {
-            if is_obsolete(number) && self.lock.keep() {
+        let obsolete: Vec<_> =
+            self.current().needed.extract_if(.., |it| is_obsolete(*it)).collect();
+        for number in obsolete {
+            if self.lock.keep() {
                 let _ = fs::remove_file(path_of(&self.directory, number));
             }
         }

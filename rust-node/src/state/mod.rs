@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `state.json` | The last snapshot, which `saver.rs` takes |
 //! | `journal.N` | The entries that were stored since then (`journal.rs`) |
+//! | `set-aside-journal.N` | A journal that was not replayed, but may be needed (`strays.rs`) |
 //! | `state.json.new` | The next snapshot, while it is being written |
 //! | `state.json.invalid`, `state.json.invalid.2`, … | Files that were damaged in whole or in part |
 //! | `lock` | Keeps other nodes out (`lock.rs`) |
@@ -16,6 +17,7 @@ mod journal;
 mod lock;
 mod queue;
 mod saver;
+mod strays;
 
 pub use error::StateError;
 pub(crate) use file::StateFile;

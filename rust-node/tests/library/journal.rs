@@ -9,7 +9,8 @@ use std::time::Duration;
 use mumbai_gossip::{Node, StartError, StateError, StopError};
 use serde_json::{Value, json};
 
-use crate::saved_state::{builder, obstruct_saves};
+use crate::process::{capture_log, in_own_process, log};
+use crate::saved_state::{builder, obstruct_saves, write_old_state};
 use crate::{DEADLINE, config, start, until};
 
 /// The entries of a node that starts in this directory, and is killed again.
@@ -78,6 +79,31 @@ async fn only_the_journals_that_follow_the_snapshot_are_replayed_in_order() {
         assert_eq!(restored(directory.path()).await, expected, "{field}");
         assert_eq!(journals(directory.path()), [""; 0], "{field}");
     }
+}
+
+#[test]
+fn a_journal_that_is_not_replayed_is_set_aside_if_it_has_a_newer_entry() {
+    in_own_process(async || {
+        capture_log();
+        let directory = Path::new(".");
+        // A rollback has left a snapshot that names no journal.
+        write_old_state(directory, r#""timestamp":8,"value":1"#);
+        fs::write("journal.1", line("k", 7, 0) + &line("k", 8, 1)).unwrap();
+        fs::write("journal.2", line("k", 9, 2)).unwrap();
+        fs::write("journal.3", line("absent", 1, 3)).unwrap();
+        fs::write("set-aside-journal.3", "earlier").unwrap();
+
+        for _ in 0..2 {
+            assert_eq!(restored(directory).await, json!({"k": 1}));
+        }
+        assert_eq!(journals(directory), [""; 0]);
+        assert_eq!(log().matches("may hold the only copy").count(), 6, "{}", log());
+
+        let read = |name| fs::read_to_string(name).unwrap();
+        assert_eq!(read("set-aside-journal.2"), line("k", 9, 2));
+        assert_eq!(read("set-aside-journal.3"), "earlier");
+        assert_eq!(read("set-aside-journal.3.2"), line("absent", 1, 3));
+    });
 }
 
 #[tokio::test]

@@ -116,11 +116,11 @@ impl Write for Log {
     }
 }
 
-fn capture_log() {
+pub(crate) fn capture_log() {
     tracing_subscriber::fmt().with_ansi(false).with_writer(|| Log).init();
 }
 
-fn log() -> String {
+pub(crate) fn log() -> String {
     String::from_utf8(LOG.lock().unwrap().clone()).unwrap()
 }
 
