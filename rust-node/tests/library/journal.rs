@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::process::{capture_log, in_own_process, log};
 use crate::saved_state::{builder, obstruct_saves, write_old_state};
-use crate::{DEADLINE, config, start, until};
+use crate::{DEADLINE, config, soon, start, until};
 
 /// The entries of a node that starts in this directory, and is killed again.
 async fn restored(directory: &Path) -> Value {
@@ -55,6 +55,37 @@ async fn a_kill_loses_no_write_of_the_node_or_that_it_has_confirmed() {
     job.kill().await;
 
     assert_eq!(restored(directory.path()).await, json!({"kept": 1, "confirmed": 3}));
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_stalled_disk_delays_a_confirmation_and_a_write_only_briefly() {
+    in_own_process(async || {
+        capture_log();
+        let directory = Path::new("state");
+        let node = builder(directory).start().await.unwrap();
+        let peer = Node::builder(config("peer")).seed(node.local_addr().to_string());
+        let peer = peer.start().await.unwrap();
+        soon(peer.loaded()).await.unwrap();
+
+        // The first append opens the lock file again, which blocks until this pipe has a reader.
+        assert!(std::process::Command::new("mkfifo").arg("pipe").status().unwrap().success());
+        fs::rename("pipe", "state/lock").unwrap();
+        let stalled = std::time::Instant::now();
+
+        peer.try_set("received", json!(1)).await.unwrap();
+        peer.flush(DEADLINE).await.unwrap();
+        assert!(stalled.elapsed() >= Duration::from_millis(100), "the datagram did not wait");
+        for value in [1, 2] {
+            soon(node.try_set("own", json!(value))).await.unwrap();
+            assert!(stalled.elapsed() >= Duration::from_secs(1), "the write did not wait");
+        }
+        assert_eq!(log().matches("is slow").count(), 1, "{}", log());
+
+        let _reader = fs::File::open("state/lock").unwrap();
+        until(async || snapshot_has(directory, r#""value":2"#)).await;
+        assert!(snapshot_has(directory, "received"));
+    });
 }
 
 #[tokio::test]
