@@ -405,6 +405,13 @@ impl Store {
         unconfirmed.filter_map(|(path, entry)| Some((self.at(path)?.key.as_str(), entry.own?)))
     }
 
+    /// For each local write below a prefix that no peer has shown, the digit after that prefix.
+    pub(super) fn written_digits(&self, prefix: &str) -> impl Iterator<Item = usize> {
+        let below = self.unconfirmed.range(paths_below(prefix));
+        let written = below.filter(|(_, entry)| entry.doubt == Doubt::Written);
+        written.map(|(path, _)| digit_at(path, prefix.len()))
+    }
+
     /// Marks the entries as unconfirmed whose witnesses are all gone.
     pub(super) fn find_orphans(&mut self, stays: impl Fn(WitnessId) -> bool) {
         for (&path, held) in self.held.iter().filter(|(_, held)| held.holders.are_gone(&stays)) {

@@ -15,7 +15,8 @@
 //! while the response is in flight.
 //!
 //! A node that has only just started beside much older members accepts only their proof of its own
-//! writes (`members/seniority.rs`).
+//! writes (`members/seniority.rs`). Their relays rarely reach it in a large cluster, so a flush or
+//! stop asks for that proof in an exchange (`machine/exchange.rs`).
 //!
 //! A node that gets no proof in time warns at its stop, even if its peers have every entry. For
 //! that it is enough to stop right after restoring 2,000 values of 500 bytes. Half a minute later,

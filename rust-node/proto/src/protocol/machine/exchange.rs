@@ -9,7 +9,7 @@ use super::write::EntryKind;
 use crate::prelude::*;
 use crate::protocol::State;
 use crate::protocol::clock_repair::{self, ClockRepair, Evidence, Repair};
-use crate::protocol::confirmation::Doubt;
+use crate::protocol::confirmation::{Doubt, Rank};
 use crate::protocol::lifecycle::Donor;
 use crate::protocol::outbox;
 use crate::protocol::sync::{self, Partner, Progress, Response};
@@ -249,9 +249,21 @@ impl Machine {
             }
 
             self.store.first_requests.on_request(partner);
-            let digests = Some(self.store.digests(&prefix));
+            let digests = Some(self.request_digests(partner, &prefix));
             let data = Data { digests, prefix: Some(prefix), ..Data::default() };
             self.send(&[partner], Type::Sync, data);
         }
+    }
+
+    /// The digests of a request. During a handoff, the node *asks* a partner that can confirm its
+    /// writes, by leaving out their digits (chapter 16). The partner then sends what it holds there.
+    fn request_digests(&self, partner: SocketAddr, prefix: &str) -> Digests {
+        let mut digests = self.store.digests(prefix);
+        if self.has_handoff() && self.rank(partner) == Rank::Senior {
+            for digit in self.store.written_digits(prefix) {
+                digests[digit] = None;
+            }
+        }
+        digests
     }
 }

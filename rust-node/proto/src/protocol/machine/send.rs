@@ -88,11 +88,8 @@ impl Machine {
 
     /// The receivers of a broadcast. During the handoff, one of them can confirm this node's writes.
     pub(super) fn broadcast_targets(&mut self) -> Vec<SocketAddr> {
-        let mut seniors = Vec::new();
-        if self.has_handoff() && !self.store.unconfirmed.is_empty() {
-            seniors = self.members.seniors(self.run.started, self.now.mono).unwrap_or_default();
-            seniors.retain(|senior| self.members.is_live(*senior));
-        }
+        let needs_senior = self.has_handoff() && !self.store.unconfirmed.is_empty();
+        let seniors = if needs_senior { self.live_seniors() } else { Vec::new() };
         self.members.broadcast_targets_with_one_of(&seniors, &mut self.random)
     }
 
