@@ -2,7 +2,7 @@
 
 from .._protocol.machine import Machine
 from .._runtime.loop import read_clocks
-from .._wire.entry import Entry
+from .._wire.entry import Checked, Entry
 from ..errors import Refused
 
 
@@ -54,7 +54,7 @@ def apply_write(machine: Machine, entry: Entry) -> None:
         # A registration is renewed once the clock is right, so it is not lost.
         if not entry.registered:
             machine.check_clock(now)
-        machine.write(now, entry.key, entry.value, registered=entry.registered)
+        machine.write(now, entry.key, Checked(entry.value_text), registered=entry.registered)
     except Refused as why:
         why.key = entry.key
         raise
