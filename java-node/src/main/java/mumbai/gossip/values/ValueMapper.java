@@ -59,7 +59,7 @@ public final class ValueMapper {
             StoredForms.configure(mapper);
             IsoTimes.configure(mapper);
             Coercions.refuseInventions(mapper);
-            return mapper.addModules(Jackson2Guard.module(), NumberRanges.module(), InexactDates.module())
+            return mapper.addModules(Jackson2Guard.module(), NumberRanges.module(), InexactDates.module(), FlagFields.module())
                     .build();
         }
 
