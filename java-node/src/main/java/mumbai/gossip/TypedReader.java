@@ -35,12 +35,15 @@ final class TypedReader<T> {
         }
     }
 
-    /** Like {@link #read}, but returns null for a value of another type too. */
+    /** Like {@link #read}, but throws only if the application's class is at fault, which would hide every value. */
     @Nullable
     T readOrNull(@Nullable Entry entry) {
         try {
             return read(entry);
-        } catch (ValueTypeException _) {
+        } catch (ValueTypeException e) {
+            if (e.isCausedByClass()) {
+                throw e;
+            }
             return null;
         }
     }

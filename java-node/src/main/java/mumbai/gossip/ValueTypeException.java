@@ -1,5 +1,7 @@
 package mumbai.gossip;
 
+import mumbai.gossip.values.ValueMapper;
+
 /** Thrown by a typed read if the stored value cannot be converted to the requested type. */
 public final class ValueTypeException extends RuntimeException {
     private static final long serialVersionUID = 1L;
@@ -17,6 +19,11 @@ public final class ValueTypeException extends RuntimeException {
     /** {@return the key whose value has another type} */
     public String key() {
         return key;
+    }
+
+    /** Returns whether Jackson cannot construct the requested class, or a class within it, whatever the value is. */
+    boolean isCausedByClass() {
+        return ValueMapper.isCausedByClass(getCause());
     }
 
     void markUnhandled() {

@@ -1,8 +1,10 @@
 package mumbai.gossip.values;
 
+import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import java.math.BigDecimal;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.stream.Stream;
 import mumbai.gossip.wire.CanonicalJson;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Json;
@@ -28,6 +30,7 @@ import tools.jackson.databind.node.JsonNodeFactory;
 import tools.jackson.databind.node.NullNode;
 import tools.jackson.databind.node.ObjectNode;
 import tools.jackson.databind.node.StringNode;
+import tools.jackson.databind.util.ClassUtil;
 import tools.jackson.databind.util.TokenBuffer;
 
 /**
@@ -59,7 +62,8 @@ public final class ValueMapper {
             StoredForms.configure(mapper);
             IsoTimes.configure(mapper);
             Coercions.refuseInventions(mapper);
-            return mapper.addModules(Jackson2Guard.module(), NumberRanges.module(), InexactDates.module(), FlagFields.module())
+            return mapper.addModules(
+                            Jackson2Guard.module(), NumberRanges.module(), InexactDates.module(), FlagFields.module())
                     .build();
         }
 
@@ -264,6 +268,23 @@ public final class ValueMapper {
         }
         return e.getOriginalMessage()
                 + ModuleAdvice.after(e).map(advice -> "; " + advice).orElse("");
+    }
+
+    /** Returns whether a reader has failed because of the application's class, and not because of the stored value. */
+    public static boolean isCausedByClass(@Nullable Throwable failure) {
+        if (failure instanceof InvalidDefinitionException invalid) {
+            // Any writer can name the abstract base of a hierarchy as the type of a value.
+            return invalid.getType() == null || !isAbstractBase(invalid.getType());
+        }
+        return failure instanceof JacksonException e && ModuleAdvice.after(e).isPresent();
+    }
+
+    private static boolean isAbstractBase(JavaType type) {
+        return type.isAbstract()
+                && Stream.concat(
+                                Stream.of(type.getRawClass()),
+                                ClassUtil.findRawSuperTypes(type.getRawClass(), null, false).stream())
+                        .anyMatch(base -> base.isAnnotationPresent(JsonTypeInfo.class));
     }
 
     /** Returns a value as maps, lists, strings, numbers and booleans, which is the same on every node. */
