@@ -8,13 +8,16 @@ import com.fasterxml.jackson.annotation.JsonAutoDetect;
 import com.fasterxml.jackson.annotation.JsonAutoDetect.Visibility;
 import com.fasterxml.jackson.annotation.JsonFormat;
 import com.fasterxml.jackson.annotation.JsonIgnore;
+import com.fasterxml.jackson.annotation.JsonProperty;
 import java.lang.reflect.Array;
 import java.lang.reflect.Field;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Set;
 import java.util.stream.Stream;
+import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
 import mumbai.gossip.MumbaiGossipProtocol.RefusedWriteException;
 import mumbai.gossip.StoredValues.Stored;
 import mumbai.gossip.wire.Json;
@@ -22,10 +25,18 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.MethodSource;
+import tools.jackson.databind.json.JsonMapper;
 
 /** Stored values outlive a release, and two releases share a cluster during an upgrade. */
 class StoredValuesTest {
     private final MumbaiGossipProtocol node = new MumbaiGossipProtocol("a", "127.0.0.1", 0);
+    private final MumbaiGossipProtocol withJackson2Defaults = new MumbaiGossipProtocol(
+            "b",
+            "127.0.0.1",
+            0,
+            GossipConfig.builder()
+                    .objectMapper(JsonMapper.builderWithJackson2Defaults().build())
+                    .build());
 
     @ParameterizedTest
     @MethodSource("mumbai.gossip.StoredValues#all")
@@ -35,6 +46,35 @@ class StoredValuesTest {
 
         node.setLocalData("new", stored.value());
         assertEquals(node.getClusterData("old"), node.getClusterData("new"));
+    }
+
+    /** The changelog advises this mapper to programs that passed their own to release 0.2.0. */
+    @ParameterizedTest
+    @MethodSource("storedByAnyMapper")
+    void aMapperWithJackson2DefaultsReadsAStoredValueBackEqual(Stored stored) throws Exception {
+        withJackson2Defaults.setLocalData("old", Json.value(stored.json().replace('\'', '"'), Json.MAX_DEPTH));
+        assertEquals(contents(stored.value()), contents(withJackson2Defaults.get("old", stored.type())));
+    }
+
+    /** Leaves out the values that need the default mapper's own rules. */
+    static Stream<Stored> storedByAnyMapper() {
+        Set<String> special = Set.of(
+                "BigInteger", "record getter", "getURL", "getXAxis", "geteTag", "Locale with script", "Locale key");
+        return StoredValues.all().stream().filter(stored -> !special.contains(stored.name()));
+    }
+
+    public static class NamedAcronym extends StoredValues.Acronym {
+        @Override
+        @JsonProperty("url")
+        public String getURL() {
+            return super.getURL();
+        }
+    }
+
+    @Test
+    void aMapperWithJackson2DefaultsReadsAnAcronymOnceItsPropertyIsNamed() {
+        withJackson2Defaults.setLocalData("k", Map.of("url", "u"));
+        assertEquals("u", withJackson2Defaults.get("k", NamedAcronym.class).getURL());
     }
 
     @Test
@@ -49,8 +89,10 @@ class StoredValuesTest {
 
     @Test
     void aMissingFieldKeepsTheDefaultOfItsClass() {
-        node.setLocalData("k", Map.of("name", "n"));
-        assertEquals(3, node.get("k", StoredValues.TwoConstructors.class).tries);
+        for (MumbaiGossipProtocol reader : List.of(node, withJackson2Defaults)) {
+            reader.setLocalData("k", Map.of("name", "n"));
+            assertEquals(3, reader.get("k", StoredValues.TwoConstructors.class).tries);
+        }
     }
 
     @Test

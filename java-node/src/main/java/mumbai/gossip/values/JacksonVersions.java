@@ -15,9 +15,8 @@ final class JacksonVersions {
     static void check() {
         int minor = PackageVersion.VERSION.getMinorVersion();
         if (minor == 0) {
-            throw new IllegalStateException(
-                    "mumbai-gossip needs jackson-databind 3.1 or newer, but found " + PackageVersion.VERSION
-                            + "; on Spring Boot 4, set the build property jackson-bom.version to 3.3.1");
+            throw new IllegalStateException("mumbai-gossip needs jackson-databind 3.1 or newer, but found "
+                    + PackageVersion.VERSION + "; upgrade it, or on Spring Boot 4, upgrade Spring Boot");
         }
 
         // jackson-annotations has no version constant, so look for the newest annotation that
