@@ -61,7 +61,7 @@ final class KeyValues {
     /** Runs the application's serializers, so it must be called without a lock. */
     private Entry checkedEntry(String key, @Nullable Object value, boolean registered) {
         try {
-            return LocalWrites.toEntry(
+            return LocalWrites.toDraft(
                     key, config.values.toJson(value), System.currentTimeMillis(), nodeId, registered);
         } catch (RefusedException e) {
             throw new RefusedWriteException(key, e);

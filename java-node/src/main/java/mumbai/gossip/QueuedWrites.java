@@ -89,7 +89,7 @@ final class QueuedWrites {
             if (!entry.registered()) {
                 machine.checkClock(now);
             }
-            machine.write(now, entry.key(), entry.value(), entry.registered());
+            machine.write(now, entry);
         } catch (RefusedException e) {
             throw new RefusedWriteException(entry.key(), e);
         }
