@@ -1,9 +1,11 @@
 package mumbai.gossip.protocol;
 
+import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.HashMap;
 import java.util.HashSet;
+import java.util.HexFormat;
 import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -48,6 +50,8 @@ final class Witnesses {
     /** The number of probes whose entries are remembered. An answer to an older probe is most likely lost. */
     private static final int MAX_CARRIED = 256;
 
+    private static final HexFormat HEX = HexFormat.of();
+
     private final Store store;
     private final Flushes flushes;
     private final Supplier<Optional<Set<String>>> seniors;
@@ -76,27 +80,32 @@ final class Witnesses {
     }
 
     /**
-     * It keeps the entry's path, because a whole store can be unconfirmed, and hashing it would stall the node.
+     * An entry without a witness. A whole store can be unconfirmed, so this record is small.
      *
+     * @param pathStart the first digits of the entry's path, because hashing a whole store would stall the node
+     * @param epoch as in {@link Tracked}
      * @param number the entry's place in the backlog of {@link Flushes}
      */
-    @SuppressWarnings("ArrayRecordComponent") // These records are never compared.
-    private record Unconfirmed(Entry entry, byte[] path, Doubt doubt, long number) {
+    private record Unconfirmed(Entry entry, int pathStart, Doubt doubt, int epoch, long number) {
+        /** The hexadecimal digits of an {@code int}. Few entries share as many with another. */
+        private static final int KEPT_DIGITS = 8;
+
         Unconfirmed with(Doubt reason) {
-            return new Unconfirmed(entry, path, reason, number);
+            return new Unconfirmed(entry, pathStart, reason, epoch, number);
         }
 
         Unconfirmed withNumber(long place) {
-            return new Unconfirmed(entry, path, doubt, place);
+            return new Unconfirmed(entry, pathStart, doubt, epoch, place);
         }
 
         /** Returns the first digits of the path. */
         String digits(int length) {
-            String digits = Store.digit(path, 0);
-            for (int at = 1; at < length; at++) {
-                digits = digits.concat(Store.digit(path, at));
-            }
-            return digits;
+            String digits = length <= KEPT_DIGITS ? HEX.toHexDigits(pathStart) : HEX.formatHex(Sha256.of(entry.key()));
+            return digits.substring(0, length);
+        }
+
+        String digit(int at) {
+            return at < KEPT_DIGITS ? Store.digit(pathStart, at) : Store.digit(Sha256.of(entry.key()), at);
         }
     }
 
@@ -123,7 +132,7 @@ final class Witnesses {
     private record Shown(Set<String> keys, long by) {}
 
     /**
-     * What is known about an entry.
+     * What is known about an entry that has or had a witness.
      *
      * @param epoch the number of addresses that had got a SYNC request when the entry arrived
      * @param holders the last few witnesses
@@ -169,9 +178,9 @@ final class Witnesses {
     }
 
     private void addUnconfirmed(Entry entry, byte[] path, Doubt doubt) {
-        // This records the epoch of an entry that has just arrived.
-        track(entry.key());
-        unconfirmed.put(entry.key(), new Unconfirmed(entry, path, doubt, flushes.onDoubt(entry)));
+        int pathStart = ByteBuffer.wrap(path).getInt();
+        int epoch = epoch(entry.key());
+        unconfirmed.put(entry.key(), new Unconfirmed(entry, pathStart, doubt, epoch, flushes.onDoubt(entry)));
     }
 
     /** Forgets an entry that the store has replaced or dropped. */
@@ -289,7 +298,7 @@ final class Witnesses {
         Set<String> digits = new HashSet<>();
         for (Unconfirmed pending : unconfirmedBelow(prefix)) {
             if (pending.doubt() == Doubt.WRITTEN) {
-                digits.add(Store.digit(pending.path(), prefix.length()));
+                digits.add(pending.digit(prefix.length()));
             }
         }
         leftOut.computeIfAbsent(prefix, _ -> new HashSet<>()).addAll(digits);
@@ -436,7 +445,7 @@ final class Witnesses {
 
     private void confirmCovered(List<Entry> entries, int coveredEpoch, Witness peer) {
         for (Entry entry : entries) {
-            if (isUnconfirmed(entry) && track(entry.key()).epoch() <= coveredEpoch) {
+            if (isUnconfirmed(entry) && epoch(entry.key()) <= coveredEpoch) {
                 addHolder(entry.key(), peer);
             }
         }
@@ -464,7 +473,7 @@ final class Witnesses {
         }
 
         for (Unconfirmed pending : unconfirmedBelow(prefix)) {
-            if (equal.contains(Store.digit(pending.path(), prefix.length()))) {
+            if (equal.contains(pending.digit(prefix.length()))) {
                 addHolder(pending.entry().key(), peer);
             }
         }
@@ -509,7 +518,11 @@ final class Witnesses {
             return;
         }
 
-        Tracked tracked = track(key);
+        Tracked tracked = trackedByKey.get(key);
+        if (tracked == null) {
+            tracked = new Tracked(epoch(key), new Witness[MAX_HOLDERS]);
+            trackedByKey.put(key, tracked);
+        }
         if (!tracked.has(peer)) {
             // The new witness goes first, and displaces the oldest.
             System.arraycopy(tracked.holders(), 0, tracked.holders(), 1, MAX_HOLDERS - 1);
@@ -529,9 +542,15 @@ final class Witnesses {
         return pending != null && pending.doubt() == Doubt.WRITTEN;
     }
 
-    /** Returns what is known about the entry of a key. The first call dates its arrival. */
-    private Tracked track(String key) {
-        return trackedByKey.computeIfAbsent(key, _ -> new Tracked(firstRequests.size(), new Witness[MAX_HOLDERS]));
+    /** Returns the epoch in which the entry of a key has arrived, which is the current one if it is not recorded yet. */
+    private int epoch(String key) {
+        Unconfirmed pending = unconfirmed.get(key);
+        if (pending != null) {
+            return pending.epoch();
+        }
+
+        Tracked tracked = trackedByKey.get(key);
+        return tracked == null ? firstRequests.size() : tracked.epoch();
     }
 
     /** Returns the sender of a message, and records the message's timestamp and whether the sender is junior. */
