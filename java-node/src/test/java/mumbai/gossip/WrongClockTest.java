@@ -36,6 +36,8 @@ class WrongClockTest {
     @Test
     void mostClocksRefuseWritesAndDeletionsButNotRegistrations() throws Exception {
         node.start();
+        // The peers never let it load, so only a node among its own seeds says that a key is missing.
+        node.addNode("node", "127.0.0.1", node.getLocalAddress().getPort());
         try (var first = new DatagramSocket(0, InetAddress.ofLiteral("127.0.0.1"));
                 var second = new DatagramSocket(0, InetAddress.ofLiteral("127.0.0.1"))) {
             joinWithSlowClock(first);
