@@ -138,3 +138,18 @@ def test_a_rollback_writes_the_backups_values_and_stops_at_a_refused_write(agent
     agent.start("--set=newer=1")
     assert agent.paste(roll_back).returncode == 0
     assert agent.keys() == {**ENTRIES, "newer": 1}
+
+
+def test_the_writes_of_a_set_aside_journal_can_be_listed(agent: Agent) -> None:
+    agent.site.stop("agent", signal.SIGKILL)
+    # A release without journals saves a snapshot that names none.
+    snapshot = json.loads((agent.state / "state.json").read_text())
+    del snapshot["journal"]
+    (agent.state / "state.json").write_text(json.dumps(snapshot))
+    agent.start()
+
+    (journal,) = agent.state.glob("set-aside-journal.*")
+    (command,) = recipes("A set-aside journal")
+    writes = json.loads(agent.paste(command.replace("set-aside-journal.N", str(journal))).stdout)
+    assert writes.pop("deleted")["deleted"]
+    assert {key: entry["value"] for key, entry in writes.items()} == ENTRIES
