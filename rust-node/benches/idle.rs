@@ -1,15 +1,10 @@
 //! What a node costs while nothing is written, in virtual time:
 //! `cargo bench -p mumbai-gossip --bench idle`.
 
-#[path = "../tests/cluster/network.rs"]
-#[allow(dead_code, reason = "the tests use more of it")]
-mod network;
-
 use std::time::Instant;
 
 use mumbai_gossip::protocol::{Event, MemberChange, State};
-
-use network::{Network, host};
+use simulated_cluster::{Network, host};
 
 const SECOND: u64 = 1_000;
 

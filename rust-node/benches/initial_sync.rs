@@ -1,17 +1,12 @@
 //! How long a new node needs to load an encrypted store over different links, in virtual time:
 //! `cargo bench -p mumbai-gossip --bench initial_sync`.
 
-#[path = "../tests/cluster/network.rs"]
-#[allow(dead_code, reason = "the tests use more of it")]
-mod network;
-
 use std::sync::Arc;
 
 use mumbai_gossip::protocol::{Config, Snapshot};
 use mumbai_gossip::sealed::{self, Keyring};
 use mumbai_gossip::wire::{CanonicalJson, Entry};
-
-use network::{Network, host};
+use simulated_cluster::{Network, host};
 
 const WALL: u64 = 1_760_000_000_000;
 /// Several times the slowest result, in milliseconds.

@@ -1,15 +1,10 @@
 //! How clusters of 30 to 1,000 nodes behave with the default parameters, in virtual time:
 //! `cargo bench -p mumbai-gossip --bench large_clusters [-- NODES...]`.
 
-#[path = "../tests/cluster/network.rs"]
-#[allow(dead_code, reason = "the tests use more of it")]
-mod network;
-
 use std::time::Instant;
 
 use mumbai_gossip::protocol::{Event, MemberChange, State};
-
-use network::{Network, host};
+use simulated_cluster::{Network, host};
 
 /// The virtual time between two checks of the cluster.
 const STEP_MS: u64 = 50;

@@ -1,9 +1,5 @@
 //! What encryption costs in CPU time and traffic: `cargo bench -p mumbai-gossip --bench sealed`.
 
-#[path = "../tests/cluster/network.rs"]
-#[allow(dead_code, reason = "the tests use more of it")]
-mod network;
-
 use std::hint::black_box;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,8 +8,7 @@ use mumbai_gossip::protocol::Config;
 use mumbai_gossip::sealed::{self, Keyring};
 use mumbai_gossip::wire::{self, Data, DecodeOptions, Entry, Message, SizeLimits, Type};
 use serde_json::json;
-
-use network::{Network, host};
+use simulated_cluster::{Network, host};
 
 const WALL: u64 = 1_760_000_000_000;
 

@@ -1,14 +1,9 @@
 //! The Rust machine's API for encryption keys. `conformance/cluster-tests` has the scenarios.
 
-#[path = "cluster/network.rs"]
-#[allow(dead_code, reason = "other tests use more of it")]
-mod network;
-
 use mumbai_gossip::protocol::{Config, ConfigError};
 use mumbai_gossip::sealed::{Keyring, Plain};
 use mumbai_gossip::wire::Reason;
-
-use network::{Network, host};
+use simulated_cluster::{Network, host};
 
 const OLD: &str = "0000000000000000000000000000000000000000000000000000000000000000";
 const NEW: &str = "1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f";

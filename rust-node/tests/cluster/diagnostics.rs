@@ -2,7 +2,7 @@
 
 use mumbai_gossip::protocol::{State, WrongClock};
 
-use crate::network::{Network, host};
+use simulated_cluster::{Network, host};
 
 #[test]
 fn a_seed_notices_a_member_that_receives_nothing_until_the_link_heals() {

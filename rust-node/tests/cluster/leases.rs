@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::network::{Network, host};
+use simulated_cluster::{Network, host};
 
 const LEASE: u64 = 15_000;
 

@@ -3,5 +3,3 @@
 
 mod diagnostics;
 mod leases;
-#[allow(dead_code, reason = "other tests and the benchmarks use more of it")]
-mod network;

@@ -100,10 +100,12 @@ fn play(lineup: Lineup) -> Option<Outcome> {
     let stop_at = net.now + net.random.random_range(1_500..3_500);
     let mut crashed = Vec::new();
     for (before_stop, incident) in plan_incidents(&mut net) {
-        net.run(stop_at - before_stop - net.now);
+        let until_incident = stop_at - before_stop - net.now;
+        net.run(until_incident);
         crashed.extend(suffer(&mut net, size, incident));
     }
-    net.run(stop_at - net.now);
+    let until_stop = stop_at - net.now;
+    net.run(until_stop);
     let warns = stop(&mut net, 0).warns;
 
     // A run that has crashed counts, unless node 0 has noticed the crash.

@@ -5,20 +5,18 @@ mod lineup;
 mod network;
 mod node;
 mod settings;
-#[path = "../../../../../rust-node/tests/cluster/simulator.rs"]
-mod simulator;
 
 pub use cluster_tests::scenario;
 pub use conformance_runner::implementation::reference::Reference as Language;
 pub use mumbai_gossip_proto::wire::{Message, Type};
 pub use rand::RngExt;
 pub use serde_json::{Value, json};
+pub use simulated_cluster::{Datagram, Host, Process, WALL, host};
 
 pub use lineup::Lineup;
 pub use network::Network;
 pub use node::{Entry, Event, Node, Refusal, State};
 pub use settings::{KEY, Settings, defaults, encrypted, saved, seeds, with, without_exchanges};
-pub use simulator::{Datagram, Host, Process, WALL, host};
 
 pub const MINUTE: u64 = 60_000;
 /// An hour of clock skew.

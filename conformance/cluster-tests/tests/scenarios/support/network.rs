@@ -1,43 +1,55 @@
 //! What a scenario does with the nodes of a simulated cluster.
 
 use std::net::SocketAddr;
+use std::ops::{Deref, DerefMut};
 use std::rc::Rc;
 
 use rand::seq::IndexedRandom;
+use simulated_cluster::Simulator;
 
 use super::connection::Connection;
-use super::simulator::Simulator;
 use super::*;
-
-pub type Network = Simulator<Node>;
 
 /// Random seeds of adapters are below this limit.
 const RANDOM_SEEDS: u64 = 1 << 53;
 
-pub struct Setup {
+/// A [`Simulator`], and what it takes to start the nodes of a lineup in it.
+pub struct Network {
+    simulator: Simulator<Node>,
     lineup: Lineup,
     /// The settings of all nodes.
     settings: Settings,
     connections: Vec<Rc<Connection>>,
 }
 
-impl Setup {
-    fn connection(&mut self, host: SocketAddr) -> Rc<Connection> {
-        let language = self.lineup.language_at(host);
-        let open = self.connections.iter().find(|open| open.language == language).cloned();
-        open.unwrap_or_else(|| {
-            Rc::clone(self.connections.push_mut(Rc::new(Connection::open(language))))
-        })
+impl Deref for Network {
+    type Target = Simulator<Node>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.simulator
+    }
+}
+
+impl DerefMut for Network {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.simulator
     }
 }
 
 /// Starting nodes. A node that is still running on the same host crashes.
 impl Network {
     pub fn new(lineup: Lineup, settings: Settings) -> Self {
-        let setup = Setup { lineup, settings, connections: Vec::new() };
-        let mut net = Self::with_setup(setup, lineup.seed);
-        net.keyring = Some(KEY.parse().unwrap());
-        net
+        let mut simulator = Simulator::new(lineup.seed);
+        simulator.keyring = Some(KEY.parse().unwrap());
+        Self { simulator, lineup, settings, connections: Vec::new() }
+    }
+
+    fn connection(&mut self, host: SocketAddr) -> Rc<Connection> {
+        let language = self.lineup.language_at(host);
+        let open = self.connections.iter().find(|open| open.language == language).cloned();
+        open.unwrap_or_else(|| {
+            Rc::clone(self.connections.push_mut(Rc::new(Connection::open(language))))
+        })
     }
 
     /// Starts a node with the id `node-n` on the n-th host. Node 0 is its seed.
@@ -51,11 +63,11 @@ impl Network {
     }
 
     pub fn start_at(&mut self, address: SocketAddr, settings: Settings) {
-        let settings = (self.setup.settings.clone().and(settings))
+        let settings = (self.settings.clone().and(settings))
             .with("host", address.ip())
             .with("port", address.port())
             .with("randomSeed", self.random.random_range(0..RANDOM_SEEDS));
-        let node = Node::create(self.setup.connection(address), self.time(address), settings);
+        let node = Node::create(self.connection(address), self.time(address), settings);
         self.add(address, node);
     }
 
@@ -175,6 +187,17 @@ impl Network {
 
 /// Time, chance, and questions about the whole cluster.
 impl Network {
+    /// Works like [`Simulator::until`], with a condition that can use the methods of this type.
+    #[track_caller]
+    pub fn until(&mut self, limit: u64, mut holds: impl FnMut(&mut Self) -> bool) -> u64 {
+        let start = self.now;
+        while !holds(self) {
+            assert!(self.now - start < limit, "still not so after {limit} ms");
+            self.run(10);
+        }
+        self.now - start
+    }
+
     /// Lets a long time pass. To save CPU time, the nodes are paused for all but its last ten seconds.
     pub fn age(&mut self, time: u64) {
         for node in self.addresses() {

@@ -13,8 +13,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::connection::Connection;
-use super::simulator::Process;
-use super::{Host, Language, Settings};
+use super::{Host, Language, Process, Settings};
 
 /// Adapters outlive networks, so each node of this process has its own handle.
 static NEXT_HANDLE: AtomicU64 = AtomicU64::new(0);
@@ -312,7 +311,6 @@ impl Node {
 }
 
 impl Process for Node {
-    type Setup = super::network::Setup;
     type Event = Event;
 
     fn tick(&mut self, now: Now) {

@@ -1,15 +1,12 @@
 //! Tests of the connectivity of many agents, in virtual time.
 
-#[allow(dead_code, reason = "other tests use the rest")]
-#[path = "../../../../tests/cluster/network.rs"]
-mod network;
-
 use std::mem;
 use std::net::SocketAddr;
 
-use super::*;
 use mumbai_gossip::Config;
-use network::{Network, host};
+use simulated_cluster::{Network, host};
+
+use super::*;
 
 /// The time between two surveys, in milliseconds.
 const STEP: u64 = 500;

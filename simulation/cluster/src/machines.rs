@@ -1,22 +1,17 @@
 //! A simulated cluster of Rust machines, for the tests and benchmarks that call them directly.
 
-#[path = "simulator.rs"]
-mod simulator;
-
 use std::net::SocketAddr;
 
-use mumbai_gossip::protocol::{Config, Event, Machine, Now, Snapshot, State, Transmit};
-use mumbai_gossip::wire::{Data, Message, Type};
+use mumbai_gossip_proto::protocol::{Config, Event, Machine, Now, Snapshot, State, Transmit};
+use mumbai_gossip_proto::wire::{Data, Message, Type};
 use rand::RngExt;
 use serde_json::Value;
 
-pub use simulator::host;
-use simulator::{Process, Simulator, WALL};
+use crate::{Process, Simulator, WALL, host};
 
 pub type Network = Simulator<Machine>;
 
 impl Process for Machine {
-    type Setup = ();
     type Event = Event;
 
     fn tick(&mut self, now: Now) {
@@ -39,10 +34,6 @@ impl Process for Machine {
 }
 
 impl Network {
-    pub fn new(seed: u64) -> Self {
-        Self::with_setup((), seed)
-    }
-
     /// A cluster of `count` nodes that start within a second, with the first node as their seed.
     pub fn cluster(count: usize, seed: u64, adjust: impl Fn(&mut Config)) -> Self {
         let mut network = Self::new(seed);

@@ -1,5 +1,4 @@
-//! A cluster in virtual time: nodes, their clocks, and a network with latency and faults. The nodes
-//! are Rust machines in `network.rs`, and adapters' nodes in `conformance/cluster-tests`.
+//! A cluster in virtual time: nodes, their clocks, and a network with latency and faults.
 //!
 //! Time passes only in [`Simulator::run`], which handles ticks and arrivals in the order of their
 //! times. A tick comes before an arrival in the same millisecond.
@@ -31,8 +30,6 @@ const INBOX_EXPIRY: u64 = 10_000;
 
 /// A node's state machine.
 pub trait Process {
-    /// What the simulator keeps for starting such nodes.
-    type Setup;
     type Event;
 
     fn tick(&mut self, now: Now);
@@ -77,7 +74,6 @@ pub struct Datagram {
 }
 
 pub struct Simulator<P: Process> {
-    pub setup: P::Setup,
     /// Milliseconds since the start.
     pub now: u64,
     /// The share of datagrams that get lost.
@@ -129,9 +125,8 @@ impl<P: Process, H: Host> Index<H> for Simulator<P> {
 }
 
 impl<P: Process> Simulator<P> {
-    pub fn with_setup(setup: P::Setup, seed: u64) -> Self {
+    pub fn new(seed: u64) -> Self {
         Self {
-            setup,
             now: 0,
             loss: 0.0,
             duplication: 0.0,
