@@ -1,32 +1,19 @@
 //! The attribute that marks the scenarios in `tests/scenarios`.
 
-use proc_macro::{TokenStream, TokenTree};
+use proc_macro::{Delimiter, Group, Ident, Punct, Spacing, Span, TokenStream, TokenTree};
 
-const LINEUPS: [&str; 4] = ["rust", "java", "python", "mixed"];
-
-/// Turns `fn name(lineup: Lineup)` into the tests `name::rust`, `name::java`, `name::python` and
-/// `name::mixed`. `#[scenario(java, python)]` makes only the tests that it lists.
+/// Keeps a function, and appends `tests_of! { NAME ARGUMENTS }`. That macro writes the tests, but
+/// `macro_rules!` cannot define an attribute.
 #[proc_macro_attribute]
 pub fn scenario(arguments: TokenStream, mut function: TokenStream) -> TokenStream {
-    let mut lineups = identifiers(arguments);
-    if lineups.is_empty() {
-        lineups = LINEUPS.map(str::to_owned).into();
-    }
+    let mut signature = function.clone().into_iter().skip_while(|token| token.to_string() != "fn");
+    let name = signature.nth(1).expect("#[scenario] belongs on a function");
+    let input = TokenStream::from_iter([name.into(), arguments]);
 
-    let words = identifiers(function.clone());
-    let name = words.iter().skip_while(|word| *word != "fn").nth(1).expect("a function");
-    let tests = lineups.iter().map(|lineup| {
-        format!(
-            "#[test] fn {lineup}() {{ super::{name}(crate::Lineup::new({lineup:?}, {name:?})) }}"
-        )
-    });
-
-    let module = format!("mod {name} {{ {} }}", tests.collect::<String>());
-    function.extend(module.parse::<TokenStream>().expect("the names are identifiers"));
+    function.extend::<[TokenTree; 3]>([
+        Ident::new("tests_of", Span::call_site()).into(),
+        Punct::new('!', Spacing::Alone).into(),
+        Group::new(Delimiter::Brace, input).into(),
+    ]);
     function
-}
-
-fn identifiers(tokens: TokenStream) -> Vec<String> {
-    let identifiers = tokens.into_iter().filter(|token| matches!(token, TokenTree::Ident(_)));
-    identifiers.map(|identifier| identifier.to_string()).collect()
 }

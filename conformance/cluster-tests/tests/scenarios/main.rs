@@ -20,5 +20,3 @@ mod stores;
 mod support;
 
 use conformance_allocator as _;
-
-use support::Lineup;

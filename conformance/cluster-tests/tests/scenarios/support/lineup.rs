@@ -4,6 +4,24 @@ use std::net::SocketAddr;
 
 use super::{Language, Network, Settings, defaults};
 
+/// Writes the tests of a `#[scenario]`: one for each listed constructor of [`Lineup`], or for all.
+macro_rules! tests_of {
+    ($scenario:ident) => {
+        tests_of!($scenario rust, java, python, mixed);
+    };
+    ($scenario:ident $($lineup:ident),+) => {
+        mod $scenario {
+            $(
+                #[test]
+                fn $lineup() {
+                    super::$scenario(super::Lineup::$lineup(stringify!($scenario)));
+                }
+            )+
+        }
+    };
+}
+pub(crate) use tests_of;
+
 #[derive(Debug, Clone, Copy)]
 pub struct Lineup {
     /// The language of all nodes, or `None` for a mixed cluster.
@@ -14,10 +32,20 @@ pub struct Lineup {
 }
 
 impl Lineup {
-    pub fn new(name: &str, scenario: &str) -> Self {
-        let language = Language::ALL.into_iter().find(|language| language.name() == name);
-        assert!(language.is_some() || name == "mixed", "there is no lineup {name}");
-        Self { language, rotation: scenario.len() as u64, seed: 1 }
+    pub fn rust(scenario: &str) -> Self {
+        Self { language: Some(Language::Rust), ..Self::mixed(scenario) }
+    }
+
+    pub fn java(scenario: &str) -> Self {
+        Self { language: Some(Language::Java), ..Self::mixed(scenario) }
+    }
+
+    pub fn python(scenario: &str) -> Self {
+        Self { language: Some(Language::Python), ..Self::mixed(scenario) }
+    }
+
+    pub fn mixed(scenario: &str) -> Self {
+        Self { language: None, rotation: scenario.len() as u64, seed: 1 }
     }
 
     /// In a mixed cluster, consecutive hosts take turns, in one of the six orders of the languages.

@@ -14,6 +14,7 @@ pub use serde_json::{Value, json};
 pub use simulated_cluster::{Datagram, Host, Process, WALL, host};
 
 pub use lineup::Lineup;
+pub(crate) use lineup::tests_of;
 pub use network::Network;
 pub use node::{Entry, Event, Node, Refusal, State};
 pub use settings::{KEY, Settings, defaults, encrypted, saved, seeds, with, without_exchanges};
