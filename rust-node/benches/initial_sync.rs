@@ -6,9 +6,8 @@ use std::sync::Arc;
 use mumbai_gossip::protocol::{Config, Snapshot};
 use mumbai_gossip::sealed::{self, Keyring};
 use mumbai_gossip::wire::{CanonicalJson, Entry};
-use simulated_cluster::{Network, host};
+use simulated_cluster::{EPOCH, Network, host};
 
-const WALL: u64 = 1_760_000_000_000;
 /// Several times the slowest result, in milliseconds.
 const TIME_LIMIT: u64 = 600_000;
 
@@ -60,7 +59,7 @@ fn store(count: usize, value_lengths: &[usize]) -> Vec<Arc<Entry>> {
     let entry = |(n, length): (usize, &usize)| Entry {
         key: format!("k/{n}"),
         value: CanonicalJson::from_value(&"x".repeat(*length).into()).unwrap(),
-        timestamp: WALL,
+        timestamp: EPOCH,
         source_node: "w".to_owned(),
         deleted: false,
         registered: false,

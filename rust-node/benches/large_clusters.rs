@@ -118,21 +118,21 @@ impl Cluster {
             cluster.net.machine(host(n)).member_count(State::Alive) < cluster.nodes - 1
         };
         while (0..self.nodes).any(|n| lacks_members(self, n)) {
-            assert!(self.net.now < TIMEOUT_MS, "the member lists did not fill up");
+            assert!(self.net.now() < TIMEOUT_MS, "the member lists did not fill up");
             self.run(STEP_MS);
         }
-        self.net.now
+        self.net.now()
     }
 
     /// Writes a key. Returns the time until all nodes have it.
     fn write(&mut self) -> u64 {
-        let start = self.net.now;
+        let start = self.net.now();
         self.net.set(host(0), "key", 1);
         while (0..self.nodes).any(|n| self.net.machine(host(n)).get("key").is_none()) {
-            assert!(self.net.now - start < TIMEOUT_MS, "the write did not reach all nodes");
+            assert!(self.net.now() - start < TIMEOUT_MS, "the write did not reach all nodes");
             self.run(1);
         }
-        self.net.now - start
+        self.net.now() - start
     }
 
     /// Crashes one node, and at the same moment restarts five others without their state.
@@ -143,12 +143,12 @@ impl Cluster {
             self.join(n);
         }
 
-        let start = self.net.now;
+        let start = self.net.now();
         let running = self.net.addresses();
         let mut recovery = Recovery::default();
         loop {
             // Whatever is unfinished now takes at least until the next check.
-            let next = self.net.now - start + STEP_MS;
+            let next = self.net.now() - start + STEP_MS;
             assert!(next < TIMEOUT_MS, "the cluster did not recover");
             let mut has_recovered = true;
 

@@ -8,9 +8,7 @@ use mumbai_gossip::protocol::Config;
 use mumbai_gossip::sealed::{self, Keyring};
 use mumbai_gossip::wire::{self, Data, DecodeOptions, Entry, Message, SizeLimits, Type};
 use serde_json::json;
-use simulated_cluster::{Network, host};
-
-const WALL: u64 = 1_760_000_000_000;
+use simulated_cluster::{EPOCH, Network, host};
 
 fn main() {
     let keyring: Keyring = sealed::new_key().parse().unwrap();
@@ -45,7 +43,7 @@ fn entry(n: usize) -> Entry {
     Entry {
         key: format!("service-{n}"),
         value: wire::CanonicalJson::from_value(&value).unwrap(),
-        timestamp: WALL + u64::try_from(n * 7_919).unwrap(),
+        timestamp: EPOCH + u64::try_from(n * 7_919).unwrap(),
         source_node: format!("node-{n}"),
         deleted: false,
         registered: false,
@@ -74,8 +72,8 @@ fn round_trip(content: &str, message: &Message, keyring: &Keyring) {
         wire::decode(&datagram, DecodeOptions::default()).unwrap()
     };
     let sealed = || {
-        let datagram = keyring.seal(&sealed::encode(message, sizes).unwrap(), WALL);
-        let (frame, _) = keyring.open(&datagram, WALL, 0).unwrap();
+        let datagram = keyring.seal(&sealed::encode(message, sizes).unwrap(), EPOCH);
+        let (frame, _) = keyring.open(&datagram, EPOCH, 0).unwrap();
         wire::decode(&frame, DecodeOptions::default()).unwrap()
     };
     assert_eq!(plain(), sealed());

@@ -7,7 +7,7 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+pub mod clock;
 pub mod network;
-pub mod queue;
 pub mod random;
 pub mod time;

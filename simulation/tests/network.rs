@@ -1,14 +1,14 @@
 //! What the network does to datagrams, and that a seed decides all of it.
 
+use simulation::clock::Clock;
 use simulation::network::{Latency, Link, Network};
-use simulation::queue::EventQueue;
 use simulation::random::Probability;
 use simulation::time::Micros;
 
 fn link(loss: f64, duplicate: f64) -> Link {
     let probability = |p| Probability::new(p).unwrap();
     Link {
-        latency: Latency { median: Micros::millis(5), sigma: 0.5 },
+        latency: Latency::LogNormal { median: Micros::millis(5), sigma: 0.5 },
         loss: probability(loss),
         duplicate: probability(duplicate),
     }
@@ -56,11 +56,12 @@ fn a_cut_stops_one_direction_until_it_is_healed() {
 }
 
 #[test]
-fn events_of_one_moment_keep_their_order() {
-    let mut queue = EventQueue::default();
-    for (at, event) in [(2, 'c'), (1, 'a'), (2, 'd'), (1, 'b')] {
-        queue.push(Micros(at), event);
+fn events_of_one_moment_keep_their_order_and_none_happens_after_the_end() {
+    let mut clock = Clock::default();
+    for (at, event) in [(2, 'c'), (1, 'a'), (4, 'e'), (2, 'd'), (1, 'b')] {
+        clock.schedule(Micros(at), event);
     }
-    let order: String = std::iter::from_fn(|| queue.pop()).map(|(_, event)| event).collect();
+    let order: String = std::iter::from_fn(|| clock.advance(Micros(3))).collect();
     assert_eq!(order, "abcd");
+    assert_eq!(clock.now(), Micros(3));
 }

@@ -8,4 +8,5 @@ mod machines;
 mod simulator;
 
 pub use machines::Network;
-pub use simulator::{Datagram, Host, Process, Simulator, WALL, host};
+pub use simulation::clock::EPOCH;
+pub use simulator::{Datagram, Host, Process, Simulator, host};

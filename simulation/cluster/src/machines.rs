@@ -7,7 +7,7 @@ use mumbai_gossip_proto::wire::{Data, Message, Type};
 use rand::RngExt;
 use serde_json::Value;
 
-use crate::{Process, Simulator, WALL, host};
+use crate::{EPOCH, Process, Simulator, host};
 
 pub type Network = Simulator<Machine>;
 
@@ -90,8 +90,8 @@ impl Network {
             kind,
             sender_id: id.to_owned(),
             address,
-            updated: WALL,
-            timestamp: WALL + self.now,
+            updated: EPOCH,
+            timestamp: EPOCH + self.now(),
             data,
         }
     }

@@ -1,9 +1,9 @@
 //! A cluster in virtual time: nodes, their clocks, and a network with latency and faults.
 //!
-//! Time passes only in [`Simulator::run`], which handles ticks and arrivals in the order of their
-//! times. A tick comes before an arrival in the same millisecond.
+//! The [`Clock`] and the [`Link`] are the same as in the suite's clusters. This module adds the
+//! faults that need the wire format or a node's speed. Time passes only in [`Simulator::run`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::ops::{Index, RangeInclusive};
 
@@ -11,22 +11,23 @@ use mumbai_gossip_proto::internal::{is_sealed, mentions_ping_id, sent_at};
 use mumbai_gossip_proto::protocol::{Now, Transmit};
 use mumbai_gossip_proto::sealed::Keyring;
 use mumbai_gossip_proto::wire::{self, DecodeOptions, Message};
+use rand::SeedableRng;
 use rand::rngs::StdRng;
-use rand::{RngExt, SeedableRng};
-
-/// The wall clock when a network starts.
-pub const WALL: u64 = 1_760_000_000_000;
+use simulation::clock::Clock;
+use simulation::network::{Latency, Link};
+use simulation::random::{Probability, Stream};
+use simulation::time::Micros;
 
 /// The default range of the time that a datagram takes, in milliseconds.
 const LATENCY: RangeInclusive<u64> = 2..=10;
-/// The range for each copy of a straggler.
-const STRAGGLER_LATENCY: RangeInclusive<u64> = 2..=3_000;
+/// The latency of each copy of a straggler.
+const STRAGGLER_LATENCY: Latency = Latency::Uniform(Micros::millis(2), Micros::seconds(3));
 /// The IPv4 and UDP headers, in bytes.
 const HEADERS: u64 = 28;
 /// The bytes of a datagram that takes a slow node its whole cost.
 const FULL_DATAGRAM: u64 = 1_300;
 /// How long a datagram can wait for a slow node.
-const INBOX_EXPIRY: u64 = 10_000;
+const INBOX_EXPIRY: Micros = Micros::seconds(10);
 
 /// A node's state machine.
 pub trait Process {
@@ -58,12 +59,12 @@ impl Host for usize {
 struct Node<P: Process> {
     process: P,
     /// Until this time, the node does nothing, and datagrams wait in its socket.
-    paused_until: u64,
+    paused_until: Micros,
     /// The milliseconds that the node needs for a full datagram, and when it is done with its backlog.
     cost: u64,
-    busy_until: u64,
-    /// The time of the node's next tick.
-    wake: u64,
+    busy_until: Micros,
+    /// The time of the node's next tick. Its other ticks in the clock are outdated.
+    wake: Option<Micros>,
     events: Vec<P::Event>,
 }
 
@@ -73,9 +74,12 @@ pub struct Datagram {
     pub bytes: Vec<u8>,
 }
 
+enum Due {
+    Tick(SocketAddr),
+    Arrival(Datagram),
+}
+
 pub struct Simulator<P: Process> {
-    /// Milliseconds since the start.
-    pub now: u64,
     /// The share of datagrams that get lost.
     pub loss: f64,
     /// The share of datagrams that arrive twice.
@@ -96,18 +100,15 @@ pub struct Simulator<P: Process> {
     pub bytes: usize,
     /// If set, gets each datagram that a node sends, including those that are omitted or lost.
     pub sent: Option<Vec<Datagram>>,
+    /// For a test's own choices. The network has its own random stream.
     pub random: StdRng,
+    stream: Stream,
+    clock: Clock<Due>,
     nodes: BTreeMap<SocketAddr, Node<P>>,
     /// How far each host's wall clock is ahead.
-    clocks: BTreeMap<SocketAddr, i64>,
-    /// The time of each node's next tick.
-    wakes: BTreeSet<(u64, SocketAddr)>,
-    /// The datagrams on their way, by time of arrival and then by `sequence`.
-    flying: BTreeMap<(u64, u64), Datagram>,
-    /// Counts the datagrams that were scheduled.
-    sequence: u64,
-    /// When the link has carried all queued datagrams, in microseconds.
-    link_free_at: u64,
+    skews: BTreeMap<SocketAddr, i64>,
+    /// When the link has carried all queued datagrams.
+    link_free_at: Micros,
 }
 
 /// The address of the n-th host.
@@ -127,7 +128,6 @@ impl<P: Process, H: Host> Index<H> for Simulator<P> {
 impl<P: Process> Simulator<P> {
     pub fn new(seed: u64) -> Self {
         Self {
-            now: 0,
             loss: 0.0,
             duplication: 0.0,
             latency: LATENCY,
@@ -139,33 +139,39 @@ impl<P: Process> Simulator<P> {
             bytes: 0,
             sent: None,
             random: StdRng::seed_from_u64(seed),
+            stream: Stream::new(seed, "network"),
+            clock: Clock::default(),
             nodes: BTreeMap::new(),
-            clocks: BTreeMap::new(),
-            wakes: BTreeSet::new(),
-            flying: BTreeMap::new(),
-            sequence: 0,
-            link_free_at: 0,
+            skews: BTreeMap::new(),
+            link_free_at: Micros::ZERO,
         }
     }
 
     /// Runs a node that has just been created. A node at the same address crashes.
     pub fn add(&mut self, address: SocketAddr, process: P) {
-        if self.nodes.contains_key(&address) {
-            self.kill(address);
-        }
-
-        let events = Vec::new();
-        let node = Node { process, paused_until: 0, cost: 0, busy_until: 0, wake: 0, events };
+        let node = Node {
+            process,
+            paused_until: Micros::ZERO,
+            cost: 0,
+            busy_until: Micros::ZERO,
+            wake: None,
+            events: Vec::new(),
+        };
         self.nodes.insert(address, node);
 
         // An empty call carries out the effects of the start.
         self.call(address, |_, _| ());
     }
 
+    /// Milliseconds since the start.
+    pub fn now(&self) -> u64 {
+        self.clock.now().as_millis()
+    }
+
     /// Reads a host's clocks.
     pub fn time(&self, host: impl Host) -> Now {
-        let clock = self.clocks.get(&host.address()).copied().unwrap_or(0);
-        Now { wall: (WALL + self.now).saturating_add_signed(clock), mono: self.now }
+        let ahead = self.skews.get(&host.address()).copied().unwrap_or(0);
+        Now { wall: self.clock.wall(ahead), mono: self.now() }
     }
 
     /// Calls a node and carries out its effects.
@@ -178,9 +184,11 @@ impl<P: Process> Simulator<P> {
         let (sent, events) = node.process.take_effects();
         node.events.extend(events);
 
-        self.wakes.remove(&(node.wake, address));
-        node.wake = node.process.wake().max(node.paused_until);
-        self.wakes.insert((node.wake, address));
+        let wake = Micros::millis(node.process.wake()).max(node.paused_until).max(self.clock.now());
+        if node.wake != Some(wake) {
+            node.wake = Some(wake);
+            self.clock.schedule(wake, Due::Tick(address));
+        }
 
         for transmit in sent {
             self.transmit(address, transmit.to, transmit.datagram);
@@ -209,94 +217,90 @@ impl<P: Process> Simulator<P> {
         }
 
         self.bytes += datagram.len();
-        let is_lost = self.random.random::<f64>() < self.loss;
-        if is_lost || (self.cut)(from, to) {
+        if (self.cut)(from, to) {
             return;
         }
 
+        let mut link = self.link();
         if self.straggles.is_some_and(|straggles| straggles(&self.decode(&datagram))) {
-            self.send_within(STRAGGLER_LATENCY, from, to, datagram.clone());
-            self.send_within(STRAGGLER_LATENCY, from, to, datagram);
-        } else if self.duplication > 0.0 && self.random.random_bool(self.duplication) {
-            self.send(from, to, datagram.clone());
-            self.send(from, to, datagram);
-        } else {
-            self.send(from, to, datagram);
+            link.latency = STRAGGLER_LATENCY;
+            link.duplicate = Probability::ALWAYS;
+        }
+        for latency in link.carry(&mut self.stream) {
+            self.launch(latency, Datagram { from, to, bytes: datagram.clone() });
         }
     }
 
-    /// Sends a datagram with any source address.
-    pub fn send(&mut self, from: SocketAddr, to: SocketAddr, datagram: Vec<u8>) {
-        self.send_within(self.latency.clone(), from, to, datagram);
+    fn link(&self) -> Link {
+        let (min, max) = (*self.latency.start(), *self.latency.end());
+        Link {
+            latency: Latency::Uniform(Micros::millis(min), Micros::millis(max)),
+            loss: Probability::new(self.loss).expect("a loss from 0 to 1"),
+            duplicate: Probability::new(self.duplication).expect("a duplication from 0 to 1"),
+        }
     }
 
-    fn send_within(
-        &mut self,
-        latency: RangeInclusive<u64>,
-        from: SocketAddr,
-        to: SocketAddr,
-        bytes: Vec<u8>,
-    ) {
-        let departure = self.queue_for_link(bytes.len());
-        let arrival = departure + self.random.random_range(latency);
-        if let Some(handled) = self.queue_at_receiver(to, arrival, &bytes) {
-            self.schedule(handled, Datagram { from, to, bytes });
+    /// Sends a datagram with any source address. No fault applies to it.
+    pub fn send(&mut self, from: SocketAddr, to: SocketAddr, bytes: Vec<u8>) {
+        let latency = self.link().latency.draw(&mut self.stream);
+        self.launch(latency, Datagram { from, to, bytes });
+    }
+
+    fn launch(&mut self, latency: Micros, datagram: Datagram) {
+        let arrival = self.queue_for_link(datagram.bytes.len()) + latency;
+        if let Some(handled) = self.queue_at_receiver(&datagram, arrival) {
+            self.clock.schedule(handled, Due::Arrival(datagram));
         }
     }
 
     /// Returns when a node handles a datagram. Like a real node that is behind, a slow node handles
     /// probes first, and drops what has waited too long.
-    fn queue_at_receiver(&mut self, to: SocketAddr, arrival: u64, bytes: &[u8]) -> Option<u64> {
-        let slow = self.nodes.get_mut(&to).filter(|node| node.cost > 0 && !mentions_ping_id(bytes));
+    fn queue_at_receiver(&mut self, datagram: &Datagram, arrival: Micros) -> Option<Micros> {
+        let Datagram { to, bytes, .. } = datagram;
+        let slow = self.nodes.get_mut(to).filter(|node| node.cost > 0 && !mentions_ping_id(bytes));
         let Some(node) = slow else { return Some(arrival) };
         if node.busy_until > arrival + INBOX_EXPIRY {
             return None;
         }
 
         let work = node.cost * (FULL_DATAGRAM / 10 + bytes.len() as u64);
-        node.busy_until = node.busy_until.max(arrival) + work.div_ceil(FULL_DATAGRAM);
+        node.busy_until =
+            node.busy_until.max(arrival) + Micros::millis(work.div_ceil(FULL_DATAGRAM));
         Some(node.busy_until)
     }
 
     /// Queues a datagram for the link, and returns when the link has carried it.
-    fn queue_for_link(&mut self, length: usize) -> u64 {
-        let Some(rate) = self.bits_per_second else { return self.now };
+    fn queue_for_link(&mut self, length: usize) -> Micros {
+        let now = self.clock.now();
+        let Some(rate) = self.bits_per_second else { return now };
         let bits = 8 * (HEADERS + u64::try_from(length).unwrap());
-        self.link_free_at = self.link_free_at.max(self.now * 1_000) + bits * 1_000_000 / rate;
-        self.link_free_at / 1_000
-    }
-
-    fn schedule(&mut self, arrival: u64, datagram: Datagram) {
-        self.sequence += 1;
-        self.flying.insert((arrival, self.sequence), datagram);
+        self.link_free_at = self.link_free_at.max(now) + Micros(bits * 1_000_000 / rate);
+        self.link_free_at
     }
 
     /// Lets this many milliseconds pass.
     pub fn run(&mut self, time: u64) {
-        let end = self.now + time;
-        loop {
-            let arrival = self.flying.keys().next().map_or(u64::MAX, |(at, _)| *at);
-            let wake = self.wakes.first().map_or(u64::MAX, |(at, _)| *at);
-            if arrival.min(wake) > end {
-                self.now = end;
-                return;
+        let end = self.clock.now() + Micros::millis(time);
+        while let Some(due) = self.clock.advance(end) {
+            match due {
+                Due::Tick(address) => self.tick(address),
+                Due::Arrival(datagram) => self.deliver(datagram),
             }
+        }
+    }
 
-            self.now = arrival.min(wake);
-            if wake <= arrival {
-                let (_, address) = *self.wakes.first().unwrap();
-                self.call(address, P::tick);
-            } else {
-                let (_, datagram) = self.flying.pop_first().unwrap();
-                self.deliver(datagram);
-            }
+    fn tick(&mut self, address: SocketAddr) {
+        let Some(node) = self.nodes.get_mut(&address) else { return };
+        if node.wake == Some(self.clock.now()) {
+            node.wake = None;
+            self.call(address, P::tick);
         }
     }
 
     fn deliver(&mut self, datagram: Datagram) {
         let Some(node) = self.nodes.get(&datagram.to) else { return };
-        if node.paused_until > self.now {
-            self.schedule(node.paused_until, datagram);
+        if node.paused_until > self.clock.now() {
+            self.clock.schedule(node.paused_until, Due::Arrival(datagram));
             return;
         }
 
@@ -307,12 +311,12 @@ impl<P: Process> Simulator<P> {
     /// Runs until a condition holds, and returns how long that took. Panics after `limit`.
     #[track_caller]
     pub fn until(&mut self, limit: u64, mut holds: impl FnMut(&mut Self) -> bool) -> u64 {
-        let start = self.now;
+        let start = self.now();
         while !holds(self) {
-            assert!(self.now - start < limit, "still not so after {limit} ms");
+            assert!(self.now() - start < limit, "still not so after {limit} ms");
             self.run(10);
         }
-        self.now - start
+        self.now() - start
     }
 
     fn node(&mut self, node: impl Host) -> &mut Node<P> {
@@ -320,13 +324,13 @@ impl<P: Process> Simulator<P> {
     }
 
     pub fn pause(&mut self, node: impl Host, time: u64) {
-        self.node(node).paused_until = self.now + time;
+        self.node(node).paused_until = self.clock.now() + Micros::millis(time);
         // An empty call postpones the node's next tick.
         self.call(node, |_, _| ());
     }
 
     pub fn is_paused(&self, node: impl Host) -> bool {
-        self.nodes[&node.address()].paused_until > self.now
+        self.nodes[&node.address()].paused_until > self.clock.now()
     }
 
     /// Makes a node take `cost` milliseconds for each full datagram.
@@ -336,15 +340,12 @@ impl<P: Process> Simulator<P> {
 
     /// Sets a host's wall clock, so that it is this many milliseconds ahead.
     pub fn set_clock(&mut self, host: impl Host, ahead: i64) {
-        self.clocks.insert(host.address(), ahead);
+        self.skews.insert(host.address(), ahead);
     }
 
     /// Removes a node without a leave message, as in a crash.
     pub fn kill(&mut self, node: impl Host) -> P {
-        let address = node.address();
-        let node = self.nodes.remove(&address).unwrap();
-        self.wakes.remove(&(node.wake, address));
-        node.process
+        self.nodes.remove(&node.address()).unwrap().process
     }
 
     pub fn addresses(&self) -> Vec<SocketAddr> {

@@ -139,7 +139,7 @@ fn writes_with_a_wrong_clock_are_dated_again_when_the_clock_is_corrected(lineup:
     net.delete(1, "deleted");
 
     // Setting the clock does not change when the writes were made.
-    let written = WALL + net.now;
+    let written = EPOCH + net.now();
     net.run(1_000);
     net.set_clock(1, 0);
     net.until(5_000, |net| net.all_read("k", "after a jump") && !net[0].has("deleted"));

@@ -8,15 +8,15 @@ const TIMEOUT: u64 = 5_000;
 /// Flushes, and calls `meanwhile` every two milliseconds. Returns the time that the flush took, or
 /// the unconfirmed keys.
 fn flush_while(net: &mut Network, meanwhile: impl Fn(&mut Network)) -> Result<u64, Vec<String>> {
-    let began = net.now;
+    let began = net.now();
     net.call_privately(0, json!({"call": "flush"}));
-    while !net[0].status().flushed && net.now - began < TIMEOUT {
+    while !net[0].status().flushed && net.now() - began < TIMEOUT {
         meanwhile(net);
         net.run(2);
     }
 
     let unconfirmed = net[0].end_flush();
-    if unconfirmed.is_empty() { Ok(net.now - began) } else { Err(unconfirmed) }
+    if unconfirmed.is_empty() { Ok(net.now() - began) } else { Err(unconfirmed) }
 }
 
 fn flush(net: &mut Network) -> Result<u64, Vec<String>> {
@@ -24,7 +24,7 @@ fn flush(net: &mut Network) -> Result<u64, Vec<String>> {
 }
 
 fn rewrite_key(net: &mut Network) {
-    net.set(0, "k", net.now);
+    net.set(0, "k", net.now());
 }
 
 #[scenario]

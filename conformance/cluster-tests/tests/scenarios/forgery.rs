@@ -87,10 +87,10 @@ fn forge(net: &mut Network, size: usize, kinds: &[Kind], targets: impl Iterator<
         heartbeats: (0..size).map(&mut age).collect(),
         victim: host(victim),
         // `Lineup::cluster` starts the nodes at even intervals.
-        updated: WALL + (1_000 / size * victim) as u64,
+        updated: EPOCH + (1_000 / size * victim) as u64,
         id: format!("node-{victim}"),
         other_id: format!("node-{}", net.random.random_range(0..size)),
-        other_updated: net.pick(&[0, WALL, WALL + 1, 1 << 52]),
+        other_updated: net.pick(&[0, EPOCH, EPOCH + 1, 1 << 52]),
         attacker: SocketAddr::from(([10, 8, 8, 8], net.random.random_range(1..9_999))),
         invented: SocketAddr::from(([10, 9, 9, net.random.random_range(1..250)], 1)),
     };
@@ -171,7 +171,7 @@ fn entries_of_an_unverified_sender_are_ignored(lineup: Lineup) {
     // A member's address with a wrong start time, and a stranger's address.
     for source in [1, 99] {
         let mut net = lineup.cluster(3);
-        let entry = json!({"value": 1, "timestamp": WALL, "sourceNode": "node-1"});
+        let entry = json!({"value": 1, "timestamp": EPOCH, "sourceNode": "node-1"});
         let gossip = json!({"type": "GOSSIP", "data": {"localData": {"k": entry}}});
         net.forge(source, 0, sender(gossip, "node-1", 5));
         net.run(10);

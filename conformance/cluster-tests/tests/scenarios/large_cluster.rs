@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use crate::support::*;
 
-const LONG_AGO: u64 = WALL - MINUTE;
+const LONG_AGO: u64 = EPOCH - MINUTE;
 
 struct Scripted {
     net: Network,
@@ -51,8 +51,8 @@ impl Scripted {
     }
 
     fn run(&mut self, time: u64) {
-        let end = self.net.now + time;
-        while self.net.now < end {
+        let end = self.net.now() + time;
+        while self.net.now() < end {
             let sent = self.net.sent.replace(Vec::new()).unwrap();
             for datagram in &sent {
                 self.respond(datagram.to, self.net.decode(&datagram.bytes));
@@ -116,7 +116,7 @@ fn a_node_is_not_ready_while_it_keeps_finding_members(lineup: Lineup) {
 fn members_that_start_later_do_not_delay_readiness(lineup: Lineup) {
     let mut cluster = Scripted::synchronized(lineup, 40);
     for _ in 0..8 {
-        cluster.introduce(1, WALL + cluster.net.now);
+        cluster.introduce(1, EPOCH + cluster.net.now());
         cluster.run(600);
     }
     assert!(cluster.is_loaded());

@@ -43,7 +43,7 @@ fn joining_without_sync(lineup: Lineup) -> Network {
 #[scenario]
 fn reads_wait_ten_seconds_for_a_peer_that_sends_no_entries(lineup: Lineup) {
     let mut net = joining_without_sync(lineup);
-    let started = net.now;
+    let started = net.now();
     net.run(15_000);
     assert!((10_000..10_100).contains(&wait_after(&net, 1, started)));
 }
@@ -51,7 +51,7 @@ fn reads_wait_ten_seconds_for_a_peer_that_sends_no_entries(lineup: Lineup) {
 #[scenario]
 fn reads_wait_up_to_25_seconds_while_entries_arrive(lineup: Lineup) {
     let mut net = joining_without_sync(lineup);
-    let started = net.now;
+    let started = net.now();
     for number in 0..4 {
         net.run(6_000);
         net.set(0, "k", number);

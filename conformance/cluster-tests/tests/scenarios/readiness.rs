@@ -145,12 +145,12 @@ fn the_oldest_member_is_awaited_even_if_younger_members_have_filled_the_queue(li
 fn the_oldest_member_is_awaited_even_if_it_returns_to_a_full_queue(lineup: Lineup) {
     let mut net = cluster_of_empty_members(lineup);
     make_oldest_ignore_sync(&mut net);
-    let started = net.now;
+    let started = net.now();
     join_through_empty_seed(&mut net);
     run_until_request_to_oldest(&mut net);
 
     // All members become SUSPECT, and then return between two ticks of the reader, the oldest last.
-    let tick = started + (net.now - started + 4_250).next_multiple_of(TICK) - net.now;
+    let tick = started + (net.now() - started + 4_250).next_multiple_of(TICK) - net.now();
     net.pause(EMPTY_SEED, tick + 15);
     for (position, n) in (2..).zip(BY_AGE) {
         net.pause(n, tick + position * 15);

@@ -45,7 +45,7 @@ fn a_previous_run_s_registration_is_deleted_in_time_even_before_the_node_has_joi
     net.cut = |_, _| true;
 
     let entry =
-        json!({"registered": true, "sourceNode": "node-1", "timestamp": WALL - 1, "value": 1});
+        json!({"registered": true, "sourceNode": "node-1", "timestamp": EPOCH - 1, "value": 1});
     net.gossip_as(0, 1, json!({"localData": {"a": entry}}));
     net.run(10);
     assert_eq!(net[1].keys(""), ["a"]);
@@ -69,7 +69,7 @@ fn a_second_node_with_the_same_id_leaves_the_original_s_registrations_alone(line
     // A Rust or Java clone that finds the original late deletes the registration (MGP1-STO-015).
     let is_python = lineup.language_at(host(9)) == Language::Python;
     let net = after_a_clone_joins(lineup, 2, if is_python { seeds([0]) } else { seeds([0, 1]) });
-    assert_eq!(net[9].contents().entries["service"].timestamp, WALL + 10_000);
+    assert_eq!(net[9].contents().entries["service"].timestamp, EPOCH + 10_000);
 
     // The original then repairs it.
     assert!(after_a_clone_joins(lineup, 4, seeds([0])).all_read("service", 1));
@@ -83,7 +83,7 @@ fn a_deleted_registration_stays_deleted_even_if_its_tombstone_is_dropped_at_once
     net.register(0, "a", 1);
 
     // The store has room for only one tombstone, and keeps the newer one.
-    let written = WALL + net.now;
+    let written = EPOCH + net.now();
     for (key, timestamp) in [("b", written + 2), ("a", written + 1)] {
         let tombstone = json!({"deleted": true, "sourceNode": "node-1", "timestamp": timestamp});
         net.gossip_as(1, 0, json!({"localData": {key: tombstone}}));
@@ -107,7 +107,7 @@ fn registrations_are_renewed_before_they_expire(lineup: Lineup) {
 
 /// How many milliseconds after the start of the network a registration of node 0 is dated.
 fn date(net: &Network, key: &str) -> u64 {
-    net[0].contents().entries[key].timestamp - WALL
+    net[0].contents().entries[key].timestamp - EPOCH
 }
 
 #[scenario(rust, java, python)]

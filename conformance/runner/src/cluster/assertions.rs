@@ -81,7 +81,7 @@ impl<'a> Cluster<'a> {
     /// Adds the steps that led to a violation.
     fn explain(&self, mut error: CaseError, key: Option<&str>) -> CaseError {
         if let CaseError::Violated(violation) = &mut error {
-            violation.trace = self.steps_before(self.now, key, &violation.expected);
+            violation.trace = self.steps_before(self.clock.now(), key, &violation.expected);
         }
         error
     }

@@ -62,7 +62,7 @@ impl Cluster<'_> {
             recent.pop_front();
         }
         recent.push_back(Transfer {
-            at: self.now,
+            at: self.clock.now(),
             node,
             direction,
             peer,

@@ -22,8 +22,8 @@ impl Cluster<'_> {
         let reporter = &self.nodes[report.node];
         let is_long_ago = |at: Micros, now: Micros| now.since(at) > self.detection_time;
         // The reporter noticed nothing while it was paused, so judge it as of the start of the pause.
-        let last_awake = if is_long_ago(reporter.disturbed_at, self.now) {
-            self.now
+        let last_awake = if is_long_ago(reporter.disturbed_at, self.clock.now()) {
+            self.clock.now()
         } else {
             reporter.paused_at
         };

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use simulation::time::Micros;
 
 use super::wrong_events::is_incriminating;
-use super::{Cluster, ClusterNode, DatagramInFlight, EPOCH, Event, Recorded, Report};
+use super::{Cluster, ClusterNode, DatagramInFlight, Event, Recorded, Report};
 use crate::implementation::Adapter;
 use crate::verdict::{CaseError, Direction};
 use crate::virtual_time::{AdapterNode, Effects, Now, SentDatagram};
@@ -39,27 +39,21 @@ impl Cluster<'_> {
         limit: Micros,
         mut goal: impl FnMut(&mut Self) -> Result<bool, CaseError>,
     ) -> Result<Option<Micros>, CaseError> {
-        let began = self.now;
+        let began = self.clock.now();
         let mut has_changed = true;
         loop {
             if has_changed && goal(self)? {
-                return Ok(Some(self.now.since(began)));
+                return Ok(Some(self.clock.now().since(began)));
             }
-            if self.queue.next_at().is_none_or(|at| at > began + limit) {
-                self.now = began + limit;
+            let Some(event) = self.clock.advance(began + limit) else {
                 return Ok(goal(self)?.then_some(limit));
-            }
-            has_changed = self.step()?;
+            };
+            has_changed = self.handle(event)?;
         }
     }
 
-    /// Handles the next event. Returns whether a node reported something.
-    fn step(&mut self) -> Result<bool, CaseError> {
-        let Some((at, event)) = self.queue.pop() else {
-            return Ok(false);
-        };
-        self.now = at;
-
+    /// Handles an event. Returns whether a node reported something.
+    fn handle(&mut self, event: Event) -> Result<bool, CaseError> {
         let before = self.changes;
         match event {
             Event::Start(node) => self.start(node)?,
@@ -107,7 +101,7 @@ impl Cluster<'_> {
         }
 
         let due = node.machine.as_ref().and_then(|machine| machine.wake);
-        if due.is_some_and(|due| due <= self.now.as_millis()) {
+        if due.is_some_and(|due| due <= self.clock.now().as_millis()) {
             self.call(number, |machine, adapter, now| machine.tick(adapter, now))?;
         } else {
             self.schedule_wake(number);
@@ -118,8 +112,7 @@ impl Cluster<'_> {
 
     /// Returns what the two clocks of a node show.
     pub(super) fn clocks(&self, number: usize) -> Now {
-        let mono = self.now.as_millis();
-        Now { wall: (EPOCH + mono).saturating_add_signed(self.nodes[number].clock), mono }
+        Now { wall: self.clock.wall(self.nodes[number].clock), mono: self.clock.now().as_millis() }
     }
 
     /// Calls a node and handles its effects. Returns the reason of a refusal.
@@ -135,7 +128,7 @@ impl Cluster<'_> {
         };
         let mut effects = run(machine, self.adapter, now).map_err(|error| {
             let id = &self.nodes[number].id;
-            let at_ms = self.now.as_millis();
+            let at_ms = self.clock.now().as_millis();
             let error = error.map_actual(|actual| format!("{id} at {at_ms} ms: {actual}"));
             self.add_conversation(number, error)
         })?;
@@ -158,7 +151,7 @@ impl Cluster<'_> {
     ) -> Result<(), CaseError> {
         let needs_check = effects.events.iter().any(is_incriminating);
         for event in effects.events {
-            self.note_report(Report { at: self.now, node: number, event });
+            self.note_report(Report { at: self.clock.now(), node: number, event });
         }
         if needs_check {
             self.spot_check_events(number)?;
@@ -187,7 +180,7 @@ impl Cluster<'_> {
         let arrivals = self.draw_arrivals(number, to);
         if self.setup.is_recorded {
             self.recorded.push(Recorded {
-                at: self.now,
+                at: self.clock.now(),
                 arrivals: arrivals.clone(),
                 from,
                 to: sent.to,
@@ -196,14 +189,15 @@ impl Cluster<'_> {
         }
 
         for at in arrivals {
-            self.queue.push(at, Event::Arrive { from, to, datagram: datagram.clone() });
+            self.clock.schedule(at, Event::Arrive { from, to, datagram: datagram.clone() });
         }
     }
 
     /// Returns the times at which a datagram that is sent now arrives: none if it is lost.
     fn draw_arrivals(&mut self, from: usize, to: usize) -> Vec<Micros> {
         let delays = self.network.send(from, to);
-        let mut arrivals: Vec<Micros> = delays.into_iter().map(|delay| self.now + delay).collect();
+        let mut arrivals: Vec<Micros> =
+            delays.into_iter().map(|delay| self.clock.now() + delay).collect();
 
         if self.setup.in_order {
             // No datagram may arrive before an earlier one on the same link.
@@ -222,7 +216,7 @@ impl Cluster<'_> {
         let Some(wanted) = node.machine.as_ref().and_then(|machine| machine.wake) else { return };
         if node.wake.is_none_or(|queued| wanted < queued) {
             node.wake = Some(wanted);
-            self.queue.push(Micros::millis(wanted).max(self.now), Event::Wake(number));
+            self.clock.schedule(Micros::millis(wanted), Event::Wake(number));
         }
     }
 

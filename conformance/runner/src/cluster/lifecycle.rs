@@ -44,7 +44,7 @@ impl Cluster<'_> {
 
         let address = initial_address(number);
         self.hosts.insert(address, number);
-        self.nodes.push(ClusterNode::new(id, address, clock, self.now));
+        self.nodes.push(ClusterNode::new(id, address, clock, self.clock.now()));
         if self.nodes.len() == self.setup.nodes {
             self.log_setup();
         }
@@ -63,7 +63,7 @@ impl Cluster<'_> {
         let now = self.clocks(number);
         let node = &mut self.nodes[number];
         node.starts += 1;
-        node.started_at = self.now;
+        node.started_at = self.clock.now();
         // With saved state, `updated` grows even if the node's clock has gone back.
         node.updated = if node.saved.is_some() { now.wall.max(node.updated + 1) } else { now.wall };
         node.has_lease =
@@ -71,8 +71,8 @@ impl Cluster<'_> {
         node.saves_state = self.setup.saves_state && self.support.node_offers(&node.id, "save");
 
         // Forget the previous run.
-        node.disturbed_at = self.now;
-        node.separated_at = self.now;
+        node.disturbed_at = self.clock.now();
+        node.separated_at = self.clock.now();
         node.members.clear();
         node.is_synchronized = false;
         node.leaves_by = None;
@@ -194,7 +194,7 @@ impl Cluster<'_> {
         }
 
         let node = &mut self.nodes[number];
-        node.disturbed_at = self.now;
+        node.disturbed_at = self.clock.now();
         node.paused = None;
         match node.machine.take() {
             Some(machine) => Ok(machine.destroy(self.adapter)?),
@@ -207,8 +207,8 @@ impl Cluster<'_> {
     pub fn stop(&mut self, number: usize) -> Result<(), CaseError> {
         let node = &mut self.nodes[number];
         if node.machine.is_some() && node.leaves_by.is_none() {
-            node.leaves_by = Some(self.now + HANDOFF_TIMEOUT);
-            self.queue.push(self.now + HANDOFF_TIMEOUT, Event::Wake(number));
+            node.leaves_by = Some(self.clock.now() + HANDOFF_TIMEOUT);
+            self.clock.schedule(self.clock.now() + HANDOFF_TIMEOUT, Event::Wake(number));
             self.log(number, "is told to stop");
             self.wake(number)?;
         }
@@ -237,7 +237,7 @@ impl Cluster<'_> {
         }
 
         let has_unsent = node.machine.as_ref().is_some_and(|machine| machine.has_unsent_entries);
-        if has_unsent && self.now < deadline {
+        if has_unsent && self.clock.now() < deadline {
             return Ok(());
         }
 
@@ -269,16 +269,16 @@ impl Cluster<'_> {
         let was_awake = node.paused.is_none();
         node.paused.get_or_insert_default();
         // A pause soon after a disturbance does not begin a new series of pauses.
-        if was_awake && self.now.since(node.disturbed_at) > self.detection_time {
-            node.paused_at = self.now;
+        if was_awake && self.clock.now().since(node.disturbed_at) > self.detection_time {
+            node.paused_at = self.clock.now();
         }
-        node.disturbed_at = self.now;
+        node.disturbed_at = self.clock.now();
         self.log(number, "is paused");
     }
 
     /// Resumes a paused node.
     pub fn resume(&mut self, number: usize) -> Result<(), CaseError> {
-        self.nodes[number].disturbed_at = self.now;
+        self.nodes[number].disturbed_at = self.clock.now();
         if let Some(waiting) = self.nodes[number].paused.take() {
             self.log(number, "resumes");
             self.read_key_file(number)?;

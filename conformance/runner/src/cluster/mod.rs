@@ -33,6 +33,7 @@ pub use invariants::{Coverage, Exemption, FailedCheck, Invariant};
 pub use node::ClusterNode;
 pub use scenario::{ClockStep, Datagrams, Scenario, ScenarioEvent, ScenarioResult, Write};
 pub use setup::Setup;
+pub use simulation::clock::EPOCH;
 pub use support::Support;
 
 use std::collections::BTreeMap;
@@ -40,16 +41,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
 use serde_json::Value;
+use simulation::clock::Clock;
 use simulation::network::Network;
-use simulation::queue::EventQueue;
 use simulation::time::Micros;
 
 use crate::implementation::{Adapter, AdapterError};
 use crate::verdict::CaseError;
 use crate::virtual_time::SentDatagram;
 
-/// True time at the start, in milliseconds since 1970.
-pub const EPOCH: u64 = 1_767_225_600_000;
 /// How many nodes, starting with node 0, are the seed nodes of the cluster.
 const SEEDS: usize = 3;
 
@@ -106,7 +105,7 @@ enum Event {
     Arrive { from: SocketAddr, to: usize, datagram: DatagramInFlight },
 }
 
-/// Nodes, the network between them, and a queue of events.
+/// Nodes, the network between them, and their clock.
 pub struct Cluster<'a> {
     adapter: &'a mut dyn Adapter,
     setup: Setup,
@@ -115,8 +114,7 @@ pub struct Cluster<'a> {
     /// The number of the node at each address.
     hosts: BTreeMap<SocketAddr, usize>,
     network: Network,
-    queue: EventQueue<Event>,
-    now: Micros,
+    clock: Clock<Event>,
     /// One side of each partition that has not healed.
     islands: Vec<Vec<usize>>,
     /// When the last datagram from one node to another arrives.
@@ -166,8 +164,7 @@ impl<'a> Cluster<'a> {
             nodes: Vec::new(),
             hosts: BTreeMap::new(),
             network: Network::new(setup.seed, setup.link),
-            queue: EventQueue::default(),
-            now: Micros::ZERO,
+            clock: Clock::default(),
             islands: Vec::new(),
             last_arrivals: BTreeMap::new(),
             detection_time,
@@ -190,19 +187,19 @@ impl<'a> Cluster<'a> {
 
         for (node, at) in cluster.setup.start_times().into_iter().enumerate() {
             cluster.add_node(None, 0);
-            cluster.queue.push(at, Event::Start(node));
+            cluster.clock.schedule(at, Event::Start(node));
         }
         Ok(cluster)
     }
 
     /// Virtual time.
     pub fn now(&self) -> Micros {
-        self.now
+        self.clock.now()
     }
 
     /// True time in milliseconds since 1970.
     pub fn wall(&self) -> u64 {
-        EPOCH + self.now.as_millis()
+        self.clock.wall(0)
     }
 
     /// `failureTimeout` and two rounds. After this time, nodes know about a failure.
@@ -236,6 +233,6 @@ impl<'a> Cluster<'a> {
     fn was_disturbed_within(&self, period: Micros, except: Option<usize>) -> bool {
         let mut others =
             self.nodes.iter().enumerate().filter(|(number, _)| Some(*number) != except);
-        others.any(|(_, node)| self.now.since(node.disturbed_at) < period)
+        others.any(|(_, node)| self.clock.now().since(node.disturbed_at) < period)
     }
 }

@@ -22,7 +22,7 @@ impl Cluster<'_> {
         if let Some(place) = self.islands.iter().position(|other| other == island) {
             self.islands.swap_remove(place);
         }
-        self.disturb_all(self.now);
+        self.disturb_all(self.clock.now());
         // Another partition can separate the same nodes.
         self.cut_islands();
     }

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 use simulation::network::{Latency, Link};
-use simulation::random::Stream;
+use simulation::random::{Probability, Stream};
 use simulation::time::Micros;
 
 use crate::spec::parameters;
@@ -33,8 +33,8 @@ pub struct Setup {
 impl Setup {
     /// Nodes on a network without loss, with the latency of a busy data center.
     pub fn new(nodes: usize, seed: u64) -> Self {
-        let latency = Latency { median: Micros::millis(5), sigma: 0.4 };
-        let link = Link { latency, ..Link::default() };
+        let latency = Latency::LogNormal { median: Micros::millis(5), sigma: 0.4 };
+        let link = Link { latency, loss: Probability::NEVER, duplicate: Probability::NEVER };
         let config = Map::new();
         let setup = Self {
             nodes,

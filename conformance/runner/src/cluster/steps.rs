@@ -82,7 +82,7 @@ impl Cluster<'_> {
     }
 
     pub(super) fn log_text(&mut self, text: String) {
-        self.log_action(RecordedAction { at: self.now, text, writes: 0 });
+        self.log_action(RecordedAction { at: self.clock.now(), text, writes: 0 });
     }
 
     fn log_action(&mut self, action: RecordedAction) {
@@ -93,7 +93,7 @@ impl Cluster<'_> {
 
     /// Gives the journal the cluster's time, which the journal needs for the next step.
     pub(super) fn log_time(&self) {
-        journal::with(|journal| journal.set_time(self.now.as_millis()));
+        journal::with(|journal| journal.set_time(self.clock.now().as_millis()));
     }
 
     /// Adds a datagram from outside the cluster to the journal.
@@ -112,7 +112,7 @@ impl Cluster<'_> {
 
     /// Records a request `set` or `delete` with these fields.
     pub(super) fn log_write(&mut self, node: usize, body: &Value) {
-        let at = self.now;
+        let at = self.clock.now();
         let text = format!("{} {}", self.nodes[node].id, wording::command(body));
         let last = self.actions.last_mut().filter(|last| last.at == at);
         match last {
@@ -195,12 +195,10 @@ impl Cluster<'_> {
             .in_brief(format!("the seeds are {seeds}")),
             Step::setup(format!("each node has {settings}")),
             Step::setup(format!(
-                "the network draws from the random seed {}: its latency is log-normal with the \
-                 median {} and sigma {}, it loses {} % and duplicates {} % of the datagrams, and \
-                 it {} their order",
+                "the network draws from the random seed {}: its latency is {}, it loses {} % and \
+                 duplicates {} % of the datagrams, and it {} their order",
                 setup.seed,
-                link.latency.median,
-                link.latency.sigma,
+                link.latency,
                 percent(link.loss.as_f64()),
                 percent(link.duplicate.as_f64()),
                 if setup.in_order { "keeps" } else { "can change" },

@@ -48,7 +48,7 @@ impl Cluster<'_> {
         let difference = |subject: &str, reported: Value, actual: &Value| {
             (reported != *actual).then(|| AdapterError::WrongEvents {
                 events: format!("events by which {subject} of {} is {reported}", node.id),
-                state: format!("it is {actual} at {} ms", self.now.as_millis()),
+                state: format!("it is {actual} at {} ms", self.clock.now().as_millis()),
             })
         };
 

@@ -8,8 +8,8 @@
 mod listing;
 
 use clap::{Args, value_parser};
+use simulation::clock::Clock;
 use simulation::network::Latency;
-use simulation::queue::EventQueue;
 use simulation::random::Stream;
 use simulation::time::Micros;
 
@@ -135,7 +135,7 @@ impl User {
             Class::Poor => (420, 0.5, 0.10),
             Class::VeryPoor => (420, 0.8, 0.15),
         };
-        let latency = Latency { median: Micros::millis(median_ms), sigma };
+        let latency = Latency::LogNormal { median: Micros::millis(median_ms), sigma };
 
         let is_offline = self.class == Class::VeryPoor && happens(0.5, stream);
         let offline = if is_offline { MEAN_OFFLINE_MICROS * stream.exponential() } else { 0.0 };
@@ -307,14 +307,15 @@ fn delivery_curve(name: &str, way: Way, evenings: &[Evening]) -> Curve {
 /// Delivers all messages, and returns the longest wait for a server.
 fn deliver(messages: &mut [Message], stream: &mut Stream) -> Micros {
     // An event is a message's index, and the place in its route at which it arrives.
-    let mut arrivals = EventQueue::default();
+    let mut arrivals = Clock::default();
     for (index, message) in messages.iter().enumerate() {
-        arrivals.push(message.sent_at + message.from.time_on_air(stream), (index, 0));
+        arrivals.schedule(message.sent_at + message.from.time_on_air(stream), (index, 0));
     }
 
     let mut busy_until = [Micros::ZERO; SERVERS.len()];
     let mut longest_wait = Micros::ZERO;
-    while let Some((now, (index, place))) = arrivals.pop() {
+    while let Some((index, place)) = arrivals.advance(Micros::MAX) {
+        let now = arrivals.now();
         let message = &mut messages[index];
         let city = message.route[place];
         let server = &SERVERS[city];
@@ -327,7 +328,7 @@ fn deliver(messages: &mut [Message], stream: &mut Stream) -> Micros {
         if let Some(&next) = message.route.get(place + 1) {
             let transit = Micros::millis((server.latency_ms + SERVERS[next].latency_ms) / 2);
             let arrival = end + transit + retries(LOSS_BETWEEN_SERVERS, stream);
-            arrivals.push(arrival, (index, place + 1));
+            arrivals.schedule(arrival, (index, place + 1));
         } else {
             let arrival = end + message.to.time_on_air(stream);
             message.latency = arrival.since(message.sent_at).as_seconds();

@@ -79,7 +79,7 @@ impl World {
             self.net.run(1);
             for node in self.steady_writers.clone() {
                 // Each node has its own moment in the second.
-                if self.net.now % 1_000 == node as u64 * 173 {
+                if self.net.now() % 1_000 == node as u64 * 173 {
                     self.set(node, &format!("load{node}"), 8).unwrap();
                 }
             }
@@ -143,7 +143,7 @@ impl World {
 
     /// Begins default stops at random moments within `spread`, and waits until all have ended.
     pub fn stop(&mut self, nodes: impl IntoIterator<Item = usize>, spread: u64) {
-        let began = self.net.now;
+        let began = self.net.now();
         let mut moments: Vec<_> = nodes
             .into_iter()
             .map(|node| (self.net.random.random_range(0..=spread), node))
@@ -151,17 +151,17 @@ impl World {
         moments.sort_unstable();
 
         for &(moment, node) in &moments {
-            self.wait(began + moment - self.net.now);
+            self.wait(began + moment - self.net.now());
             self.steady_writers.retain(|writer| *writer != node);
             self.net.begin_stop(node, None);
         }
 
-        let last_began = self.net.now;
+        let last_began = self.net.now();
         while !moments.iter().all(|(_, node)| self.net[*node].has_left()) {
-            assert!(self.net.now - last_began < LONGEST_STOP);
+            assert!(self.net.now() - last_began < LONGEST_STOP);
             self.wait(10);
         }
-        self.longest_stop = self.longest_stop.max(self.net.now - last_began);
+        self.longest_stop = self.longest_stop.max(self.net.now() - last_began);
     }
 
     /// Checks the results of some stops. While any node stays, only the staying nodes count as holders.

@@ -54,7 +54,7 @@ fn a_rolling_restart_is_quick_and_quiet_while_peers_keep_writing(lineup: Lineup)
         let writer = (node + 1) % 4;
         begin_stop(&mut net, node);
         net.until(2_000, |net| {
-            net.set(writer, "counter", net.now);
+            net.set(writer, "counter", net.now());
             net[node].has_left()
         });
         assert!(!finish_stop(&mut net, node).warns);

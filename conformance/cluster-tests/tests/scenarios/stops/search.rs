@@ -97,14 +97,14 @@ fn play(lineup: Lineup) -> Option<Outcome> {
     net.run(1_300);
 
     disturb_network(&mut net, size);
-    let stop_at = net.now + net.random.random_range(1_500..3_500);
+    let stop_at = net.now() + net.random.random_range(1_500..3_500);
     let mut crashed = Vec::new();
     for (before_stop, incident) in plan_incidents(&mut net) {
-        let until_incident = stop_at - before_stop - net.now;
+        let until_incident = stop_at - before_stop - net.now();
         net.run(until_incident);
         crashed.extend(suffer(&mut net, size, incident));
     }
-    let until_stop = stop_at - net.now;
+    let until_stop = stop_at - net.now();
     net.run(until_stop);
     let warns = stop(&mut net, 0).warns;
 

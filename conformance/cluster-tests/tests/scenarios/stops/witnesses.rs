@@ -72,8 +72,8 @@ fn a_stop_is_quick_and_quiet_while_peers_keep_writing(lineup: Lineup) {
 
     begin_stop(&mut net, 0);
     net.until(500, |net| {
-        net.set(2, "counter", net.now);
-        net.write(2, &format!("{}-", net.now), 20, 20);
+        net.set(2, "counter", net.now());
+        net.write(2, &format!("{}-", net.now()), 20, 20);
         net[0].has_left()
     });
     assert!(!finish_stop(&mut net, 0).warns);

@@ -11,7 +11,7 @@ pub use conformance_runner::implementation::reference::Reference as Language;
 pub use mumbai_gossip_proto::wire::{Message, Type};
 pub use rand::RngExt;
 pub use serde_json::{Value, json};
-pub use simulated_cluster::{Datagram, Host, Process, WALL, host};
+pub use simulated_cluster::{Datagram, EPOCH, Host, Process, host};
 
 pub use lineup::Lineup;
 pub(crate) use lineup::tests_of;

@@ -157,8 +157,8 @@ impl Network {
             "protocolVersion": 1,
             "senderId": "stranger",
             "address": source.address(),
-            "updated": WALL,
-            "timestamp": WALL + self.now,
+            "updated": EPOCH,
+            "timestamp": EPOCH + self.now(),
             "data": {},
         });
         for (name, value) in fields.as_object().unwrap() {
@@ -190,12 +190,12 @@ impl Network {
     /// Works like [`Simulator::until`], with a condition that can use the methods of this type.
     #[track_caller]
     pub fn until(&mut self, limit: u64, mut holds: impl FnMut(&mut Self) -> bool) -> u64 {
-        let start = self.now;
+        let start = self.now();
         while !holds(self) {
-            assert!(self.now - start < limit, "still not so after {limit} ms");
+            assert!(self.now() - start < limit, "still not so after {limit} ms");
             self.run(10);
         }
-        self.now - start
+        self.now() - start
     }
 
     /// Lets a long time pass. To save CPU time, the nodes are paused for all but its last ten seconds.

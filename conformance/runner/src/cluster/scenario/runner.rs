@@ -95,7 +95,7 @@ impl Scenario {
 
     pub(super) fn setup(&self, checks_datagrams: bool) -> Setup {
         let probability = |share| Probability::new(share).unwrap_or_default();
-        let latency = Latency { median: self.latency, sigma: 0.4 };
+        let latency = Latency::LogNormal { median: self.latency, sigma: 0.4 };
         let mut setup = Setup::new(self.nodes, self.seed);
         setup.link =
             Link { latency, loss: probability(self.loss), duplicate: probability(self.duplicate) };

@@ -150,7 +150,7 @@ fn random_link(random: &mut Stream) -> Link {
     let sigma = [0.1, 0.4, 1.2][random.below(3) as usize];
     let loss = share(random);
     let duplicate = share(random);
-    Link { latency: Latency { median, sigma }, loss, duplicate }
+    Link { latency: Latency::LogNormal { median, sigma }, loss, duplicate }
 }
 
 /// The traffic of a correct cluster with random writes, crashes, pauses, clock steps and

@@ -46,7 +46,7 @@ impl Rack {
         self.net.run(STEP);
         let timeouts = Timeouts::new(Duration::from_secs(3_600), &Parameters::default());
 
-        let now = self.start + Duration::from_millis(self.net.now);
+        let now = self.start + Duration::from_millis(self.net.now());
         for (n, agent) in self.agents.iter_mut().enumerate() {
             let peers = Peer::list(self.net.machine(address(n)), address(n).ip(), timeouts);
             *agent = mem::take(agent).next(&peers, now, timeouts);
