@@ -50,7 +50,8 @@ fn a_default_stop_that_has_got_confirmations_outlasts_an_outage(lineup: Lineup) 
     let mut net = lineup.cluster(2);
     net.write(0, "k", 1_000, 500);
     net.begin_stop(0, None);
-    net.run(200);
+    // The peer confirms all entries in about 200 ms, so the outage begins well before that.
+    net.run(100);
 
     net.loss = 1.0;
     net.run(5_000);
