@@ -78,6 +78,18 @@ def test_a_renewal_does_not_fill_the_store_beyond_twice_its_limit() -> None:
     assert store.entry_count == 2
 
 
+def test_a_lone_node_does_not_pile_up_broadcasts_of_entries_that_it_has_dropped() -> None:
+    cluster = Cluster(1, max_tombstones=1)
+    for number in range(10):
+        cluster.write(0, f"job/{number}")
+        cluster[0].delete(cluster.now(address(0)), f"job/{number}")
+        cluster.run(1)
+    cluster.run(1_000)
+
+    waiting = [number for number in range(10) if cluster[0]._node.broadcast.is_waiting(f"job/{number}")]
+    assert waiting == [9]
+
+
 def test_the_allowance_of_replies_is_renewed_in_each_gossip_interval() -> None:
     replies = Replies(Parameters())
     admitted = [sum(replies.admit(Mono(mono)) for _ in range(1_000)) for mono in (0, 999, 1_000)]
