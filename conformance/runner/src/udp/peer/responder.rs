@@ -13,7 +13,7 @@ use crate::oracle::{self, Decoded, sealed};
 use crate::spec::message::{self, wall_ms};
 use crate::udp::DatagramLog;
 use crate::udp::order::BARRIER_PREFIX;
-use crate::verdict::Violation;
+use crate::verdict::{Direction, LoggedDatagram, Violation};
 
 /// What a peer sends. A case changes it at any time with [`configure`](super::UdpPeer::configure).
 #[derive(Debug, Clone)]
@@ -120,7 +120,7 @@ impl PeerState {
         let frame = sealed::readable(&bytes);
         let (decoded, extensions) = oracle::decode_with_extensions(&frame);
         if from != self.node {
-            self.check_foreign_source(&decoded, from);
+            self.check_foreign_source(&bytes, &decoded, from);
             return;
         }
 
@@ -139,12 +139,24 @@ impl PeerState {
 
     /// Reports a datagram from another source that has the node's `address`. Nodes of other cases
     /// may send to this peer too, so any other datagram is ignored.
-    fn check_foreign_source(&self, decoded: &Decoded, from: SocketAddr) {
-        if decoded.message().is_some_and(|message| message["address"] == self.node.to_string()) {
-            let expected = format!("all datagrams of {0} from {0}", self.node);
-            let actual = format!("one from {from}");
-            self.log.add_violation(Violation::proven("MGP1-ENV-002", expected, actual));
+    fn check_foreign_source(&self, bytes: &[u8], decoded: &Decoded, from: SocketAddr) {
+        if decoded.message().is_none_or(|message| message["address"] != self.node.to_string()) {
+            return;
         }
+
+        let datagram = LoggedDatagram {
+            at_ms: self.log.elapsed_ms(),
+            direction: Direction::Sent,
+            peer: Some(self.address),
+            bytes: bytes.to_vec(),
+        };
+        let expected = format!("all datagrams of {0} from {0}", self.node);
+        let actual = format!("one from {from}");
+        self.log.add_violation(Violation {
+            evidence: vec![datagram.clone()],
+            deciding: Some(datagram),
+            ..Violation::proven("MGP1-ENV-002", expected, actual)
+        });
     }
 
     /// Sends the automatic reply to a probe or a SYNC request.
