@@ -49,6 +49,8 @@ pub struct TimelineRunner<'a> {
     pub(super) checked: Vec<SentDatagram>,
     /// Events since the last `expect`.
     pub(super) events: EventLog,
+    /// Whether the script never looks at the events.
+    ignores_events: bool,
     /// Set if the last check has failed only because of the adapter's events.
     pub(super) wrong_events: Option<AdapterError>,
     /// The datagrams that the script has delivered, without the automatic replies of the peers.
@@ -176,6 +178,7 @@ impl<'a> TimelineRunner<'a> {
             key: keyring(&full_config).map(|keyring| keyring.keys[0].clone()),
             sent: Vec::new(),
             events: EventLog::default(),
+            ignores_events: false,
             wrong_events: None,
             checked: Vec::new(),
             delivered: Vec::new(),
@@ -225,6 +228,12 @@ impl<'a> TimelineRunner<'a> {
     /// How late a timer may be (chapter 1).
     pub fn tolerance(&self) -> u64 {
         self.tolerance
+    }
+
+    /// Discards all further events. Otherwise the runner reads the whole state after each change
+    /// of a member, which is too slow for a large cluster.
+    pub fn ignore_events(&mut self) {
+        self.ignores_events = true;
     }
 
     /// Runs the steps of a vector. Each wait postpones all later steps.
@@ -542,6 +551,10 @@ impl<'a> TimelineRunner<'a> {
 
     /// Keeps the events of the latest call, and the state that has to confirm them.
     fn note_events(&mut self, events: &[Value]) -> Result<(), CaseError> {
+        if self.ignores_events {
+            return Ok(());
+        }
+
         let at_ms = self.now.mono;
         self.events.add_events(events, at_ms);
         for event in events.iter().filter(|event| Change::is_kept(event)) {

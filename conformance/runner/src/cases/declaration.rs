@@ -63,6 +63,11 @@ impl Declaration {
         Self { description: Description::Prose(text.into()), ..self }
     }
 
+    /// Returns the requirement that the case is about.
+    pub(crate) fn requirement(&self) -> &str {
+        &self.requirements[0]
+    }
+
     /// Sets [`Case::why`].
     pub(crate) fn because(self, why: Option<String>) -> Self {
         Self { why, ..self }

@@ -71,6 +71,7 @@ pub(super) fn cases(seed: Seed, timeline_repetitions: usize) -> Vec<Case> {
         ch15_sealed::clusters::cases(),
         ch16_recovery::clusters::cases(),
         ch21_archive::cases(),
+        series::at_scale::cases(),
         series::sequences::cases(),
     ]
     .into_iter()

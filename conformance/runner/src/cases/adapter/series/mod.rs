@@ -4,8 +4,10 @@
 //! - `state_vectors.rs`: the merge, timeline and digest vectors (search `fixtures/v1` for the id)
 //! - `generated.rs`: `*/generated` and `MGP1-ERR-001/damaged`
 //! - `last_byte.rs`: `*/last-byte*`
+//! - `at_scale/`: `*/at-scale`
 //! - `sequences.rs`: `MGP1-ERR-004/sequence-*`
 
+pub(crate) mod at_scale;
 pub(crate) mod codec_vectors;
 pub(crate) mod generated;
 pub(crate) mod last_byte;

@@ -1,0 +1,43 @@
+//! Fills the queues, tables and loops that a node needs and that the specification does not bound.
+//!
+//! Each case fails only what violates a MUST, so a node may work in batches as long as it meets the
+//! deadlines. The large sequences cannot afford these sizes, because the model reads the node's
+//! whole state after every request.
+
+mod entries;
+mod peers;
+
+use crate::cases::Case;
+use crate::checks::expect;
+use crate::verdict::CaseError;
+use crate::virtual_time::TimelineRunner;
+
+/// More than the 1,024 slots of a generous fixed array. This many short entries still fit into one
+/// datagram. `untestable.toml` and the manual repeat this number.
+const MANY: usize = 1_100;
+/// A `maxMembers` that leaves room for [`MANY`] members or leases.
+const MAX_MEMBERS: usize = MANY + 100;
+
+pub(crate) fn cases() -> Vec<Case> {
+    entries::cases().into_iter().chain(peers::cases()).collect()
+}
+
+/// Lets this many milliseconds pass.
+fn wait(runner: &mut TimelineRunner<'_>, ms: u64) -> Result<(), CaseError> {
+    let end = runner.now().mono + ms;
+    runner.advance(end)?;
+    runner.tick(end)
+}
+
+/// Asserts that something holds for each key or address.
+fn expect_each(
+    rule: &str,
+    expected: &str,
+    items: &[String],
+    holds: impl Fn(&String) -> bool,
+) -> Result<(), CaseError> {
+    let exceptions = Vec::from_iter(items.iter().filter(|item| !holds(item)));
+    let others = items.len() - exceptions.len();
+    expect(rule, format!("{expected}, for all {} of them", items.len()))
+        .none(exceptions.first(), |first| format!("only for {others}, and not for {first:?}"))
+}
