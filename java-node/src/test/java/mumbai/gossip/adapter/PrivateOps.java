@@ -53,7 +53,6 @@ final class PrivateOps {
         ObjectNode json = JsonNodeFactory.instance.objectNode();
         json.put("synchronized", status.isSynchronized());
         json.put("loaded", machine.isLoaded());
-        json.put("readsWaitUntil", machine.readsWaitUntil());
         json.put("flushed", FLUSHES.containsKey(machine) && FLUSHES.get(machine).isDone());
         json.put("acceptsWrites", machine.acceptsWrites());
         json.put("left", machine.hasLeft());
