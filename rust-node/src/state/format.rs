@@ -1,5 +1,6 @@
 //! The JSON text of the state file, which `file.rs` stores.
 
+use std::borrow::Cow;
 use std::collections::HashSet;
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -82,12 +83,12 @@ impl<'a> Fields<'a> {
         let mut skipped = Vec::new();
 
         let mut entries = Vec::new();
-        let mut keys = HashSet::new();
         let items = parts(self.text("entries")?, '{')?;
         let (items, _) = items.as_chunks();
+        let mut keys = HashSet::with_capacity(items.len());
         for [key, item] in items {
             match Entry::read_text(key, item) {
-                Ok(entry) if keys.insert(entry.key.clone()) => entries.push(Arc::new(entry)),
+                Ok(entry) if keys.insert(unescaped(key, &entry)) => entries.push(Arc::new(entry)),
                 Ok(_) => skipped.push((*key, Reason::JsonDuplicate)),
                 Err(reason) => skipped.push((*key, reason)),
             }
@@ -109,4 +110,11 @@ impl<'a> Fields<'a> {
         let journal = self.positive_integer("journal");
         Some(Content { cluster, snapshot, journal, skipped, has_lost_all_entries })
     }
+}
+
+/// An entry's key, borrowed from its JSON text if possible. Copies would leave a hole beside each
+/// entry in the heap, which a large store never fills again.
+fn unescaped<'a>(key: &'a str, entry: &Entry) -> Cow<'a, str> {
+    let bare = key.trim_matches('"');
+    if bare == entry.key { bare.into() } else { entry.key.clone().into() }
 }

@@ -3,7 +3,7 @@
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 
-use super::key_cache::Path;
+use super::path::Path;
 use crate::wire::Entry;
 
 /// As many as a full store has keys by default.

@@ -5,7 +5,7 @@
 
 use alloc::collections::BTreeMap;
 
-use super::key_cache::Path;
+use super::path::Path;
 use super::time::Mono;
 
 #[derive(Debug, Default)]

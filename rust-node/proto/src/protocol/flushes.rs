@@ -8,7 +8,7 @@
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 
-use super::key_cache::Path;
+use super::path::Path;
 use super::time::Mono;
 use crate::prelude::*;
 use crate::wire::Entry;

@@ -6,11 +6,9 @@
 
 use alloc::sync::Arc;
 
+use super::path::Path;
 use crate::prelude::*;
 use crate::wire::Entry;
-
-/// The SHA-256 of a key.
-pub(super) type Path = [u8; 32];
 
 /// The cache has `2^SLOT_BITS` slots.
 const SLOT_BITS: u32 = 10;

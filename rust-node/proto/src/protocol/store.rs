@@ -1,6 +1,6 @@
 //! The key/value store and its digests (chapters 6 and 8).
 //!
-//! An entry's *path* is the SHA-256 hash of its key. A *prefix* is some leading hex digits of a
+//! An entry's *path* is the hash of its key (`path.rs`). A *prefix* is some leading hex digits of a
 //! path, and its *digest* is the XOR of the digests of all entries below it. Entries are sorted by
 //! path, so the entries below a prefix are one range. The digests of the 256 two-digit prefixes are
 //! kept up to date in *blocks*, so that comparing two whole stores visits no entry.
@@ -8,9 +8,6 @@
 use alloc::collections::btree_map::Entry::Vacant;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
-use core::ops::RangeInclusive;
-
-use sha2::{Digest, Sha256};
 
 use super::archive::Archive;
 use super::blind_writes::BlindWrites;
@@ -18,8 +15,9 @@ use super::confirmation::{
     Confirmer, Doubt, Epoch, FirstRequests, Holders, OwnWrite, Rank, Unconfirmed, WitnessId,
 };
 use super::flushes::{FlushId, Flushes};
-use super::key_cache::{KeyCache, Path};
+use super::key_cache::KeyCache;
 use super::parameters::{Parameters, count};
+use super::path::{self, NO_PATHS, PATH_DIGITS, Path, Paths, digit_at, path_of};
 use super::time::{Millis, Mono, Wall};
 use super::visible::VisibleEntries;
 use super::{Counters, Event};
@@ -200,7 +198,7 @@ impl Store {
     pub(super) fn path(&self, key: &str) -> Path {
         match self.cache.get(key) {
             Some((_, path)) => *path,
-            None => Sha256::digest(key).into(),
+            None => path_of(key),
         }
     }
 
@@ -407,9 +405,10 @@ impl Store {
 
     /// For each local write below a prefix that no peer has shown, the digit after that prefix.
     pub(super) fn written_digits(&self, prefix: &str) -> impl Iterator<Item = usize> {
-        let below = self.unconfirmed.range(paths_below(prefix));
+        let below = self.unconfirmed.range(self.paths_below(prefix));
         let written = below.filter(|(_, entry)| entry.doubt == Doubt::Written);
-        written.map(|(path, _)| digit_at(path, prefix.len()))
+        let key = |path| self.at(path).map_or("", |entry| &entry.key);
+        written.map(move |(path, _)| digit_at(path, prefix.len(), || key(path)))
     }
 
     /// Marks the entries as unconfirmed whose witnesses are all gone.
@@ -448,12 +447,7 @@ impl Store {
     }
 
     /// Records a witness of the unconfirmed entries in a range that arrived in `epoch` or before.
-    pub(super) fn confirm_below(
-        &mut self,
-        paths: RangeInclusive<Path>,
-        witness: Confirmer,
-        epoch: Epoch,
-    ) {
+    pub(super) fn confirm_below(&mut self, paths: Paths, witness: Confirmer, epoch: Epoch) {
         let is_covered = |path: &Path| self.held.get(path).is_some_and(|held| held.epoch <= epoch);
         let unconfirmed =
             self.unconfirmed.range(paths).filter(|(_, entry)| witness.can_confirm(entry));
@@ -617,8 +611,16 @@ impl Store {
         entry
     }
 
+    /// A range that has the paths of exactly those held entries that are below a prefix.
+    pub(super) fn paths_below(&self, prefix: &str) -> Paths {
+        let paths = path::starting_with(prefix);
+        let is_below = |(_, held): (_, &Held)| path::is_below(&held.entry.key, prefix);
+        let is_exact = prefix.len() <= PATH_DIGITS || self.held.range(paths).any(is_below);
+        if is_exact { paths } else { NO_PATHS }
+    }
+
     fn below(&self, prefix: &str) -> impl Iterator<Item = (&Path, &Held)> + use<'_> {
-        self.held.range(paths_below(prefix))
+        self.held.range(self.paths_below(prefix))
     }
 
     /// The digest of the entries below a prefix; `None` if there are none.
@@ -649,7 +651,7 @@ impl Store {
             }
             length => {
                 for (path, held) in self.below(prefix) {
-                    add(digit_at(path, length), held.digest);
+                    add(digit_at(path, length, || &held.entry.key), held.digest);
                 }
             }
         }
@@ -671,31 +673,6 @@ impl Store {
     pub(super) fn entries_below(&self, prefix: &str) -> impl Iterator<Item = Arc<Entry>> + use<'_> {
         self.below(prefix).map(|(_, held)| Arc::clone(&held.entry))
     }
-}
-
-/// The hex digit at `index` in a path.
-fn digit_at(path: &Path, index: usize) -> usize {
-    let byte = path[index / 2];
-    usize::from(if index.is_multiple_of(2) { byte >> 4 } else { byte & 0x0F })
-}
-
-/// The paths below a prefix of up to 64 hex digits.
-pub(super) fn paths_below(prefix: &str) -> RangeInclusive<Path> {
-    // Each bound has the digits of the prefix, followed by the filler.
-    let bound = |filler: u8| {
-        let mut bound = [filler; 32];
-        for (index, digit) in prefix.bytes().enumerate() {
-            let digit = char::from(digit).to_digit(16).unwrap_or(0).to_le_bytes()[0];
-            let byte = &mut bound[index / 2];
-            if index.is_multiple_of(2) {
-                *byte = (digit << 4) | (*byte & 0x0F);
-            } else {
-                *byte = (*byte & 0xF0) | digit;
-            }
-        }
-        bound
-    };
-    bound(0)..=bound(0xFF)
 }
 
 #[cfg(test)]
@@ -762,6 +739,20 @@ mod tests {
 
         let timestamps = keys().map(|key| store.get(&key).map(|entry| entry.timestamp));
         assert!(timestamps.eq([None, Some(2)].repeat(1_500)));
+    }
+
+    #[test]
+    fn every_digit_of_a_hash_counts_even_beyond_the_stored_path() {
+        const HASH: &str = "ca978112ca1bbdcafac231b39a23dc4da786eff8147c4e72b9807785afee48bb";
+        let store = store_with([entry("a", 1, "own")]);
+        for length in 0..HASH.len() {
+            let prefix = &HASH[..length];
+            let next = usize::from_str_radix(&HASH[length..=length], 16).unwrap();
+            for (digit, digest) in store.digests(prefix).into_iter().enumerate() {
+                assert_eq!(digest.is_some(), digit == next, "{prefix}");
+                assert_eq!(store.digest(&format!("{prefix}{digit:x}")), digest, "{prefix}");
+            }
+        }
     }
 
     #[test]

@@ -26,12 +26,12 @@
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
 use core::net::SocketAddr;
-use core::ops::RangeInclusive;
+use core::ops::RangeBounds;
 
 use super::confirmation::{Confirmer, Doubt, Epoch, Rank, WitnessId};
-use super::key_cache::Path;
 use super::members::Members;
-use super::store::{Store, paths_below};
+use super::path::{Path, Paths};
+use super::store::Store;
 use super::sync::HEX_DIGITS;
 use super::time::Wall;
 use crate::prelude::*;
@@ -66,7 +66,7 @@ struct Shown {
 
 impl Shown {
     /// Whether the peer had shown an entry in this range that it still accepts at the time `wall`.
-    fn has_entry_in(&self, paths: RangeInclusive<Path>, store: &Store, wall: Wall) -> bool {
+    fn has_entry_in(&self, paths: Paths, store: &Store, wall: Wall) -> bool {
         let mut entries = self.paths.range(paths).filter_map(|path| store.at(path));
         entries.any(|entry| store.is_acceptable(entry, wall))
     }
@@ -223,13 +223,13 @@ impl Witness {
         let sent: Vec<_> = entries.map(|entry| store.path(&entry.key)).collect();
 
         for digit in HEX_DIGITS.chars() {
-            let below = paths_below(&format!("{prefix}{digit}"));
+            let below = store.paths_below(&format!("{prefix}{digit}"));
             let differs = more.contains(digit) || sent.iter().any(|path| below.contains(path));
             if differs {
                 mark_missing(store, below);
             } else if let Some(shown) = shown
                 && let Some(covered) = covered
-                && shown.has_entry_in(below.clone(), store, written)
+                && shown.has_entry_in(below, store, written)
             {
                 store.confirm_below(below, self.confirmer(), covered);
             }
@@ -238,7 +238,7 @@ impl Witness {
 }
 
 /// Records that a peer may lack the orphaned entries in a range.
-fn mark_missing(store: &mut Store, paths: RangeInclusive<Path>) {
+fn mark_missing(store: &mut Store, paths: Paths) {
     for (_, unconfirmed) in store.unconfirmed.range_mut(paths) {
         if unconfirmed.doubt == Doubt::Orphaned {
             unconfirmed.doubt = Doubt::Missing;
@@ -253,7 +253,8 @@ fn confirm_equal(store: &mut Store, prefix: &str, theirs: &Digests, peer: Confir
     }
     let ours = store.digests(prefix);
     for digit in (0..16).filter(|digit| ours[*digit] == theirs[*digit]) {
-        store.confirm_below(paths_below(&format!("{prefix}{digit:x}")), peer, Epoch::MAX);
+        let below = store.paths_below(&format!("{prefix}{digit:x}"));
+        store.confirm_below(below, peer, Epoch::MAX);
     }
 }
 

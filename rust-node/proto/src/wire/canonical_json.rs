@@ -1,5 +1,6 @@
 //! JSON values as a node keeps them.
 
+use alloc::borrow::Cow;
 use core::fmt;
 
 use super::constants::{LEVELS_AROUND_VALUE, MAX_DEPTH};
@@ -12,7 +13,10 @@ use crate::prelude::*;
 ///
 /// Two values are equal as JSON exactly when their canonical texts are equal.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct CanonicalJson(Box<str>);
+pub struct CanonicalJson(
+    /// `null` is borrowed, because every tombstone has it.
+    Cow<'static, str>,
+);
 
 impl CanonicalJson {
     /// Returns the value `null`.
@@ -32,6 +36,7 @@ impl CanonicalJson {
             _ => {
                 let mut text = String::with_capacity(32);
                 write_json(&mut text, value);
+                text.shrink_to_fit();
                 Self(text.into())
             }
         }
