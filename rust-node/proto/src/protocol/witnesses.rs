@@ -79,6 +79,8 @@ pub(super) struct Witnesses {
     issued_ids: u32,
     /// The entries in the probes of the handoff, the oldest first.
     carried: VecDeque<Carried>,
+    /// The prefixes whose digests the requests of the current exchange have left out.
+    left_out: BTreeSet<String>,
 }
 
 #[derive(Debug)]
@@ -148,10 +150,19 @@ impl Witnesses {
                 }
             }
             (Some(prefix), None) if is_complete => {
-                self.sender(message).on_response(store, prefix, message);
+                let sender = &self.peers[&(message.address, Wall(message.updated))];
+                sender.on_response(store, prefix, message, &self.left_out);
             }
             _ => {}
         }
+    }
+
+    /// Records the digits that a request has left out, although this node has entries there.
+    pub(super) fn on_request(&mut self, prefix: &str, left_out: &BTreeSet<usize>) {
+        if prefix.is_empty() {
+            self.left_out.clear();
+        }
+        self.left_out.extend(left_out.iter().map(|digit| format!("{prefix}{digit:x}")));
     }
 
     /// Records the entries that a probe has carried, which its answer confirms.
@@ -210,7 +221,13 @@ impl Witness {
     ///
     /// A peer leaves a digit out if it has the same entries there, but also if it has none. So the
     /// digit counts only if the peer had shown an entry there before it wrote the response.
-    fn on_response(&self, store: &mut Store, prefix: &str, message: &Message) {
+    fn on_response(
+        &self,
+        store: &mut Store,
+        prefix: &str,
+        message: &Message,
+        left_out: &BTreeSet<String>,
+    ) {
         if self.shown.is_empty() {
             return;
         }
@@ -223,7 +240,13 @@ impl Witness {
         let sent: Vec<_> = entries.map(|entry| store.path(&entry.key)).collect();
 
         for digit in HEX_DIGITS.chars() {
-            let below = store.paths_below(&format!("{prefix}{digit}"));
+            let longer = format!("{prefix}{digit}");
+            // A digit that the request left out always seems to differ, so longer prefixes decide.
+            if more.contains(digit) && left_out.contains(&longer) {
+                continue;
+            }
+
+            let below = store.paths_below(&longer);
             let differs = more.contains(digit) || sent.iter().any(|path| below.contains(path));
             if differs {
                 mark_missing(store, below);
@@ -378,6 +401,18 @@ mod tests {
         let more = Data { more: Some("c".to_owned()), ..empty() };
         assert_eq!(after(more), ["b", "a"]);
         assert_eq!(after(with_entry("w7", 1)), ["b", "a"]);
+    }
+
+    #[test]
+    fn a_differing_digit_shows_that_entries_are_missing_unless_the_request_left_it_out() {
+        let has_missing_entries = |left_out: &[usize]| {
+            let mut node = Node::comparing();
+            node.witnesses.on_request("", &left_out.iter().copied().collect());
+            let node = node.receive(peer(30, Data { more: Some("c".to_owned()), ..empty() }));
+            node.store.unconfirmed.values().any(|entry| entry.doubt == Doubt::Missing)
+        };
+        assert!(has_missing_entries(&[]));
+        assert!(!has_missing_entries(&[0xC]));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Both sides of an anti-entropy exchange (chapter 8), and the recovery rules that start an
 //! exchange or follow from one (chapter 16).
 
+use alloc::collections::BTreeSet;
 use core::cmp::Reverse;
 use core::net::SocketAddr;
 
@@ -257,12 +258,16 @@ impl Machine {
 
     /// The digests of a request. During a handoff, the node *asks* a partner that can confirm its
     /// writes, by leaving out their digits (chapter 16). The partner then sends what it holds there.
-    fn request_digests(&self, partner: SocketAddr, prefix: &str) -> Digests {
-        let mut digests = self.store.digests(prefix);
+    fn request_digests(&mut self, partner: SocketAddr, prefix: &str) -> Digests {
+        let mut left_out = BTreeSet::new();
         if self.has_handoff() && self.rank(partner) == Rank::Senior {
-            for digit in self.store.written_digits(prefix) {
-                digests[digit] = None;
-            }
+            left_out.extend(self.store.written_digits(prefix));
+        }
+        self.witnesses.on_request(prefix, &left_out);
+
+        let mut digests = self.store.digests(prefix);
+        for digit in left_out {
+            digests[digit] = None;
         }
         digests
     }
