@@ -160,3 +160,52 @@ impl Flushes {
         self.waiting.values().next().map(|flush| flush.overdue)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::confirmation::{Confirmer, Doubt, Rank, WitnessId};
+    use crate::protocol::store::Store;
+    use crate::protocol::testing::{entry, store_with};
+
+    fn write(store: &mut Store, key: &str, timestamp: u64) {
+        store.restore(&entry(key, timestamp, "own"), &mut Vec::new());
+        store.doubt(key, Doubt::Written);
+    }
+
+    fn show(store: &mut Store, key: &str, timestamp: u64) {
+        let witness = Confirmer { id: WitnessId::MIN, rank: Rank::Senior };
+        store.confirm(&entry(key, timestamp, "own"), witness);
+    }
+
+    #[test]
+    fn overlapping_flushes_each_wait_for_their_own_versions_and_copy_only_replaced_entries() {
+        let mut store = store_with([]);
+        write(&mut store, "hot", 1);
+        write(&mut store, "cold", 1);
+        let first = store.flushes.begin(Mono(0));
+        write(&mut store, "hot", 2);
+        write(&mut store, "late", 2);
+        let second = store.flushes.begin(Mono(0));
+        write(&mut store, "later", 3);
+        assert_eq!([first, second].map(|id| store.flushes.waiting[&id].copies.len()), [1, 0]);
+
+        show(&mut store, "cold", 1);
+        assert!(store.flushes.is_waiting(first));
+        show(&mut store, "hot", 1);
+        assert!(!store.flushes.is_waiting(first));
+        assert_eq!(store.end_flush(second), ["hot", "late"]);
+    }
+
+    #[test]
+    fn a_later_entry_that_the_store_has_skipped_ends_only_the_waiting_flushes() {
+        let mut store = store_with([]);
+        write(&mut store, "k", 1);
+        let waiting = store.flushes.begin(Mono(0));
+        show(&mut store, "k", 2);
+        assert!(!store.flushes.is_waiting(waiting));
+
+        let later = store.flushes.begin(Mono(0));
+        assert_eq!(store.end_flush(later), ["k"]);
+    }
+}
