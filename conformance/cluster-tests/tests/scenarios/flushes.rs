@@ -119,15 +119,70 @@ fn a_write_whose_witness_has_restarted_needs_another(lineup: Lineup) {
 }
 
 #[scenario]
-fn another_job_does_not_confirm_the_flush_of_a_job(lineup: Lineup) {
-    let mut net = lineup.network();
-    net.start(2, seeds([]));
-    net.age(2 * MINUTE);
-    (0..2).for_each(|job| net.start(job, seeds([2])));
-    net.until(3_000, |net| net.all_alive());
+fn a_flush_waits_for_an_overwritten_write_but_for_no_later_one(lineup: Lineup) {
+    let mut net = lineup.cluster(2);
+    net.cut = |from, _| from == host(0);
+    net.set(0, "overwritten", 1);
+    net.set(0, "untouched", 1);
+    net.call_privately(0, json!({"call": "flush"}));
 
-    net.cut = |from, to| from == host(2) || to == host(2);
-    net.set(0, "k", 1);
-    assert_eq!(flush(&mut net).unwrap_err(), ["k"]);
-    assert!(net[1].has("k"));
+    net.set(0, "overwritten", 2);
+    net.set(0, "later", 2);
+    net.run(500);
+    assert!(!net[0].status().flushed);
+    assert_eq!(net[0].end_flush(), ["overwritten", "untouched"]);
+}
+
+#[scenario]
+fn a_flush_does_not_wait_for_a_tombstone_that_was_dropped_before_it(lineup: Lineup) {
+    let mut net = lineup.cluster_with(2, with("maxTombstones", 1));
+    net.cut = |from, _| from == host(0);
+    for key in ["a", "b", "c"] {
+        net.set(0, key, 1);
+        net.delete(0, key);
+        net.run(10);
+    }
+    assert_eq!(flush(&mut net).unwrap_err(), ["c"]);
+}
+
+/// The only node that can confirm the writes of the newcomers. It is no neighbor of node 0, so
+/// most of its relays go elsewhere in a large cluster.
+const SENIOR: usize = 55;
+
+/// A node that has run for five minutes, and this many newcomers, as after a deployment.
+fn after_deployment(lineup: Lineup, newcomers: usize) -> Network {
+    let mut net = lineup.network();
+    net.start(SENIOR, seeds([]).id("node-3a"));
+    net.age(5 * MINUTE);
+    (0..newcomers).for_each(|node| net.start(node, seeds([SENIOR])));
+    net.until(10_000, |net| net.all_alive() && net[0].is_loaded());
+    net
+}
+
+#[scenario]
+fn among_many_newcomers_a_flush_and_a_stop_ask_the_senior_for_confirmations(lineup: Lineup) {
+    let mut net = after_deployment(lineup, lineup.in_rust(49, 13));
+    net.write(0, "flushed/", 60, 400);
+    assert!(flush(&mut net).unwrap() < 1_500);
+    assert_eq!(net[SENIOR].keys("flushed/").len(), 60);
+
+    net.write(0, "stopped/", 60, 400);
+    net.begin_stop(0, None);
+    net.until(3_000, |net| net[0].has_left());
+    assert!(net[0].status().confirmed);
+    assert_eq!(net[SENIOR].keys("stopped/").len(), 60);
+}
+
+#[scenario]
+fn newcomers_that_are_cut_off_from_the_senior_do_not_confirm_a_flush(lineup: Lineup) {
+    // After ten seconds, the senior is DEAD.
+    for (newcomers, cut_for) in [(2, 0), (2, 10_000), (12, 0)] {
+        let mut net = after_deployment(lineup, newcomers);
+        net.cut = |from, to| from == host(SENIOR) || to == host(SENIOR);
+        net.run(cut_for);
+
+        net.set(0, "k", 1);
+        assert_eq!(flush(&mut net).unwrap_err(), ["k"]);
+        assert!(net[1].has("k"));
+    }
 }

@@ -16,7 +16,7 @@ pub use simulated_cluster::{Datagram, EPOCH, Host, Process, host};
 pub use lineup::Lineup;
 pub(crate) use lineup::tests_of;
 pub use network::Network;
-pub use node::{Entry, Event, Node, Refusal, State};
+pub use node::{Entry, Event, Node, Read, Refusal, State};
 pub use settings::{KEY, Settings, defaults, encrypted, saved, seeds, with, without_exchanges};
 
 pub const MINUTE: u64 = 60_000;

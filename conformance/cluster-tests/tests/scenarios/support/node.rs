@@ -82,13 +82,21 @@ pub struct Refusal {
     pub advice: Option<String>,
 }
 
+/// What a library's read does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(tag = "read", rename_all = "camelCase")]
+pub enum Read {
+    Answer,
+    Wait { until: u64 },
+    Fail,
+}
+
 /// The result of the private call `status`.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
     synchronized: bool,
     loaded: bool,
-    pub reads_wait_until: u64,
     /// Whether the last flush has nothing left to wait for.
     pub flushed: bool,
     pub accepts_writes: bool,
@@ -228,6 +236,12 @@ impl Node {
     pub fn check_clock(&self, now: Now, deletes: Option<&str>) -> Result<(), Refusal> {
         let body = json!({"op": "private", "call": "checkClock", "deletes": deletes});
         Refusal::deserialize(self.request(now, body)).map_or(Ok(()), Err)
+    }
+
+    /// Plans the read of a key, or else of a prefix.
+    pub fn plan_read(&self, now: Now, key: Option<&str>) -> Read {
+        let body = json!({"op": "private", "call": "read", "key": key});
+        Read::deserialize(self.request(now, body)).unwrap()
     }
 
     /// Takes over the unconfirmed writes of the previous run, as a restarted node object does.

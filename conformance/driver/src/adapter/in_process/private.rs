@@ -62,7 +62,6 @@ fn status(machine: &Machine, flush: Option<FlushId>) -> Value {
     json!({
         "synchronized": machine.is_synchronized(),
         "loaded": machine.is_loaded(),
-        "readsWaitUntil": machine.reads_wait_until(),
         "flushed": flush.is_some_and(|id| machine.is_flushed(id)),
         "acceptsWrites": machine.accepts_writes(),
         "left": machine.has_left(),
