@@ -96,8 +96,12 @@ impl Machine {
     /// Makes a new entry recent, and queues it for broadcast unless it came by SYNC.
     pub(super) fn spread(&mut self, entry: Arc<Entry>, source: Source) {
         self.broadcasts.add_recent(Arc::clone(&entry), source, self.now.mono);
-        if source == Source::Gossip {
-            self.broadcasts.add(entry, self.members.live().is_empty());
+        match source {
+            Source::Gossip if self.members.live().is_empty() => {
+                self.broadcasts.add_while_alone(entry, &self.store, self.now.wall);
+            }
+            Source::Gossip => self.broadcasts.add(entry),
+            Source::Sync => {}
         }
     }
 
