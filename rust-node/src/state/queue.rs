@@ -139,7 +139,8 @@ mod tests {
     #[test]
     fn a_full_queue_drops_entries_and_tells_the_next_append() {
         let entry = Entry::read_text(r#""k""#, r#"{"sourceNode":"a","timestamp":1}"#).unwrap();
-        let entries = |count| vec![Arc::new(entry.clone()); count];
+        let entry = Arc::new(entry);
+        let entries = |count| vec![Arc::clone(&entry); count];
         let queue = Queue::default();
         let drain = || {
             let mut outcome = None;
