@@ -80,6 +80,8 @@ fn a_new_node_loads_the_store_and_reports_it(lineup: Lineup) {
 fn a_slow_initial_sync_that_makes_progress_does_not_blame_the_network(lineup: Lineup) {
     let mut net = lineup.cluster(1);
     net.write(0, "k", 3_000, 480);
+    // The restart empties the broadcast queue, so that only the sync delivers the entries.
+    net.restore(0);
     net.run(10_000);
 
     net.start(1, with("gossipInterval", 20));
