@@ -87,7 +87,6 @@ def _status(machine: Machine) -> Object:
     return {
         "synchronized": machine.is_synchronized,
         "loaded": machine.is_loaded,
-        "readsWaitUntil": machine._node.load_wait._until,
         "flushed": machine in _FLUSHES and _FLUSHES[machine].is_done,
         "acceptsWrites": machine.accepts_writes,
         "left": machine.has_left,
