@@ -45,7 +45,8 @@ groups:
           summary: "Another node has the id of {{ $labels.instance }}"
           action: Give each node a unique --id. The node that started later refuses registrations.
       - alert: GossipCannotSave
-        expr: increase(mumbai_gossip_failed_saves_total[2m]) > 0
+        # A node waits ten seconds per MB after a failed save, which can be half an hour.
+        expr: increase(mumbai_gossip_failed_saves_total[1h]) >= 2
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} cannot save its state"

@@ -84,3 +84,11 @@ tests:
         eval_time: 10m
         # Every minute from 2 to 8.
         exp_samples: [{labels: '{alertname="GossipServiceDown", alertstate="firing", instance="a", service="api"}', value: 7}]
+  - name: GossipCannotSave keeps firing for a large store, whose node retries only every 27 minutes
+    interval: 1m
+    input_series:
+      - {series: 'mumbai_gossip_failed_saves_total{instance="a"}', values: 0 1x26 2x26 3x26 4x26}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[59m30s])
+        eval_time: 100m
+        exp_samples: [{labels: '{alertname="GossipCannotSave", alertstate="firing", instance="a"}', value: 60}]
