@@ -7,6 +7,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`oracle`] | reference decoder and store; a separate crate that depends on no node |
+//! | [`observe`] | checks packet captures; a separate crate that depends only on the oracle |
 //! | [`spec`] | requirements, parameters and golden vectors, read from the repository |
 //! | [`checks`] | the assertions of test cases, and which requirements they checked |
 //! | [`implementation`] | what is tested and how to reach it: adapters and node processes |
@@ -16,7 +17,6 @@
 //! | [`sequences`] | generated inputs for one state machine, checked by the model of the oracle |
 //! | [`search`] | random schedules of faults for such clusters |
 //! | [`cases`] | the test cases; each ends in a [`verdict`] |
-//! | [`observe`] | checks recorded traffic of a running cluster |
 //! | [`run`] | runs cases on implementations |
 //! | [`interop`] | real processes of different implementations in one cluster |
 //! | [`report`] | shows verdicts, and writes what is needed to repeat a case |
@@ -54,7 +54,6 @@ pub mod exit_status;
 mod files;
 pub mod implementation;
 pub mod interop;
-pub mod observe;
 pub mod report;
 mod retry_policy;
 pub mod run;
@@ -74,6 +73,7 @@ pub mod checks {
 }
 
 pub use conformance_driver::{journal, notation, verdict, virtual_time};
+pub use conformance_observe as observe;
 pub use conformance_oracle::{self as oracle, trace};
 
 /// Locks, also after another thread has panicked with the lock.

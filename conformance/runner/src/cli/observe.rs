@@ -10,6 +10,7 @@ use crate::observe::capture::Capture;
 use crate::observe::{observe, report};
 use crate::oracle::sealed::Keyring;
 use crate::spec::parameters;
+use crate::text::printable;
 
 pub(super) const NOTES: &str = "\
 Example:
@@ -61,7 +62,7 @@ pub(super) fn main(options: &Observe) -> Result<Conclusion, String> {
 
     let observation =
         observe(&capture, usize::try_from(options.max_packet_size).unwrap_or(usize::MAX));
-    print(&report::render(&capture, &observation));
+    print(&printable(&report::render(&capture, &observation)));
 
     let mut is_incomplete = observation.nodes.is_empty() || capture.has_unread_datagrams();
     for port in options.ports.iter().filter(|port| !observation.ports.contains(port)) {

@@ -29,7 +29,6 @@ const LAYERS: &[&str] = &[
     "sequences",
     "search",
     "cases",
-    "observe",
     "run",
     "interop",
     "report",

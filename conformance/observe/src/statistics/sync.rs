@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 
 use super::rule::{DueDatagrams, Rules};
 use super::{NodeHistory, ObservedMessage};
-use crate::observe::ObservedViolation;
+use crate::ObservedViolation;
 use crate::oracle::store::{Entry, path};
 
 /// The requests and responses of a node.

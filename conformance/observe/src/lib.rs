@@ -7,6 +7,7 @@
 //! [`observe`] reads the datagrams twice. `summary` first finds the nodes and estimates their
 //! `gossipInterval`. `checker` then checks each datagram, and feeds `statistics` and `hints`, which
 //! draw their conclusions at the end.
+#![forbid(unsafe_code)]
 
 pub mod capture;
 mod checker;
@@ -20,12 +21,14 @@ mod pcapng;
 pub mod report;
 mod statistics;
 mod summary;
-pub(crate) mod writer;
+pub mod writer;
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
+
+use conformance_oracle::{self as oracle, spec, verdict};
 
 use crate::oracle::TrafficChecker;
 use crate::verdict::Violation;

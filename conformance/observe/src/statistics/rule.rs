@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::observe::ObservedViolation;
+use crate::ObservedViolation;
 
 /// The accepted false-alarm rate is one in this many captures of correct nodes, of any length.
 const CAPTURES: f64 = 10_000.0;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::ObservedMessage;
 use super::rule::Rule;
-use crate::observe::ObservedViolation;
+use crate::ObservedViolation;
 use crate::verdict::{MessageKind, Violation};
 
 /// An answer is matched against this many of the latest requests.

@@ -10,14 +10,10 @@ use jiff::Timestamp;
 
 use super::capture::{Capture, Omitted};
 use super::{Observation, ObservedNode, ObservedViolation};
-use crate::text::printable;
 
-/// Renders the whole report. Times are seconds since the earliest packet.
+/// Renders the whole report. Times are seconds since the earliest packet. The report quotes the
+/// nodes, so the caller must escape it for a terminal.
 pub fn render(capture: &Capture, observation: &Observation) -> String {
-    printable(&text_of(capture, observation))
-}
-
-fn text_of(capture: &Capture, observation: &Observation) -> String {
     let mut text = String::new();
     for finding in &observation.findings {
         describe(finding, &mut text);

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::ObservedMessage;
 use super::rule::Rules;
-use crate::observe::ObservedViolation;
+use crate::ObservedViolation;
 
 /// A write that is broadcast later than this after its timestamp counts as dated in the past.
 const MAX_DELAY_MS: u64 = 1_000;

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use super::ObservedMessage;
 use super::rule::is_chance;
-use crate::observe::ObservedViolation;
+use crate::ObservedViolation;
 use crate::verdict::Violation;
 
 /// The number of rounds that a finding needs, because fewer rounds can be alike by chance.
