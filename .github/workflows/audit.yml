@@ -20,7 +20,7 @@ jobs:
       - uses: ./.github/set-up
         with: { cache: audit }
       - name: Thirty faults at random
-        run: cargo run -p conformance -- audit --adapter --sample 30
+        run: cargo run -p conformance-audit -- --adapter --sample 30
 
   table:
     runs-on: ubuntu-24.04
@@ -31,7 +31,7 @@ jobs:
       - uses: ./.github/set-up
         with: { cache: audit }
       - name: The whole detection table
-        run: cargo run -p conformance -- audit --table
+        run: cargo run -p conformance-audit -- --table
 
   mutants:
     runs-on: ubuntu-24.04
@@ -44,7 +44,7 @@ jobs:
       - name: Thirty mechanical mutants, with a new random seed each day
         # An explicit shell sets pipefail.
         shell: bash
-        run: cargo run -p conformance -- audit --mutants 30 --seed "$GITHUB_RUN_ID" | tee -a "$GITHUB_STEP_SUMMARY"
+        run: cargo run -p conformance-audit -- --mutants 30 --seed "$GITHUB_RUN_ID" | tee -a "$GITHUB_STEP_SUMMARY"
 
   variants:
     runs-on: ubuntu-24.04
@@ -58,5 +58,5 @@ jobs:
         # An explicit shell sets pipefail.
         shell: bash
         run: >-
-          cargo run -p conformance -- audit --variants --only alarms --split --groups 10 --sequences 300
+          cargo run -p conformance-audit -- --variants --only alarms --split --groups 10 --sequences 300
           --seed "$GITHUB_RUN_ID" | tee -a "$GITHUB_STEP_SUMMARY"

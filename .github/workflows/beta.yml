@@ -21,4 +21,4 @@ jobs:
         with: { cache: beta, rust: beta }
       - run: cargo run -p conformance
       - run: cargo test -p conformance
-      - run: cargo test -p conformance-runner -p conformance-self-tests
+      - run: cargo test -p conformance-runner -p conformance-observe -p conformance-audit -p conformance-self-tests

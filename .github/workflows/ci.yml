@@ -39,7 +39,7 @@ jobs:
         with: { cache: stable, rust: stable }
       - run: cargo run -p conformance
       - run: cargo test -p conformance
-      - run: cargo test -p conformance-runner -p conformance-self-tests
+      - run: cargo test -p conformance-runner -p conformance-observe -p conformance-audit -p conformance-self-tests
 
   # The step `jdks` is not used here, because this matrix gives each JDK a job of its own.
   java:

@@ -1,4 +1,4 @@
-"""Samples mechanical mutants of Python source code for `mumbai-conformance audit --mutants`.
+"""Samples mechanical mutants of Python source code for `conformance-audit --mutants`.
 
     python3 mutants.py PACKAGE COUNT SEED
 

@@ -20,7 +20,6 @@
 //! | [`run`] | runs cases on implementations |
 //! | [`interop`] | real processes of different implementations in one cluster |
 //! | [`report`] | shows verdicts, and writes what is needed to repeat a case |
-//! | [`audit`] | runs the suite on deliberately broken nodes, and on correct variants |
 //! | [`cli`] | the command line |
 //!
 //! The code that runs for each request to an adapter is in the crate [`conformance_driver`], which
@@ -46,7 +45,6 @@ macro_rules! eprintln {
     }};
 }
 
-pub mod audit;
 pub mod cases;
 pub mod cli;
 pub mod cluster;
@@ -77,6 +75,6 @@ pub use conformance_observe as observe;
 pub use conformance_oracle::{self as oracle, trace};
 
 /// Locks, also after another thread has panicked with the lock.
-fn lock<T: ?Sized>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+pub fn lock<T: ?Sized>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }

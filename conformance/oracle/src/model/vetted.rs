@@ -5,8 +5,8 @@
 /// says why.
 ///
 /// Before you list a check or make a listed one stricter, run `sequences --time 5m` and
-/// `audit --variants --only alarms --kind model --sequences 300`. Decide each finding from the
-/// specification.
+/// `conformance-audit --variants --only alarms --kind model --sequences 300`. Decide each finding
+/// from the specification.
 #[rustfmt::skip]
 pub const VETTED: &[&str] = &[
     "ARC-001/not-stored", "ARC-002/reply", "ARC-003/drops", "ARC-004/timestamp",

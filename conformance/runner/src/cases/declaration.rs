@@ -96,7 +96,7 @@ impl Declaration {
     }
 
     /// Sets [`Case::kind`], which is [`CaseKind::Procedure`] by default.
-    pub(crate) fn of_kind(self, kind: CaseKind) -> Self {
+    pub fn of_kind(self, kind: CaseKind) -> Self {
         Self { kind, ..self }
     }
 

@@ -223,7 +223,7 @@ pub fn all(seed: u64) -> Vec<Case> {
 
 /// Returns the cases for permitted variants. Timelines run with one random seed instead of three,
 /// but the busy nodes get all their steps, because a rare false alarm needs much traffic.
-pub(crate) fn for_variants(seed: u64) -> Vec<Case> {
+pub fn for_variants(seed: u64) -> Vec<Case> {
     repeated(seed, 1, BUSY_STEPS)
 }
 

@@ -6,8 +6,7 @@ use clap::{Arg, Command, CommandFactory};
 use super::Cli;
 
 /// The commands that testing a node does not need.
-const ADVANCED: [&str; 7] =
-    ["sequences", "search", "simulate", "observe", "audit", "export", "completions"];
+const ADVANCED: [&str; 6] = ["sequences", "search", "simulate", "observe", "export", "completions"];
 
 /// The id of an option that `-h` shows, and its text there.
 type ShortOption = (&'static str, &'static str);

@@ -38,7 +38,7 @@ use crate::implementation::node::placeholders;
 use crate::report::about::About;
 use crate::report::{Screen, printable};
 use implementations::ImplementationOptions;
-use stdout::print;
+pub use stdout::print;
 
 const NAME: &str = "mumbai-conformance";
 
@@ -99,8 +99,6 @@ enum Command {
     /// Check a packet capture of a running cluster
     #[command(after_help = observe::NOTES)]
     Observe(observe::Observe),
-    /// Run the suite on broken nodes that it must catch, or on correct variants that it must accept
-    Audit(crate::audit::command::Audit),
     /// Write the specification, test vectors, JSON schemas and Wireshark dissector to a directory
     Export(spec::Export),
     /// Print a completion script for a shell
@@ -122,17 +120,21 @@ pub fn main() -> ExitCode {
         Command::Search(options) => search::main(&options),
         Command::Sequences(options) => sequences::main(&options),
         Command::Init(init) => init::main(&init),
-        Command::Audit(audit) => crate::audit::command::main(&audit, print),
         Command::List(list) => list::main(&list),
         Command::Spec(spec) => spec::main(&spec),
         Command::Export(export) => spec::export(&export),
         Command::Explain(explain) => explain::main(&explain),
         Command::Completions { shell } => Ok(print_completions(shell)),
     });
+    conclude(NAME, result)
+}
+
+/// Returns the exit status of a command, after reporting unusable input or lost output.
+pub fn conclude(binary: &str, result: Result<Conclusion, String>) -> ExitCode {
     ExitCode::from(match result {
         Ok(conclusion) => conclusion.and(stdout::finish()).exit_status(),
         Err(mistake) => {
-            warn(&format!("{NAME}: {mistake}"));
+            warn(&format!("{binary}: {mistake}"));
             UNUSABLE_INPUT
         }
     })
@@ -242,7 +244,6 @@ mod tests {
             "search --schedules 0",
             "explain MGP1-FRM-004 --no-run --impl rust",
             "list --requirements --case MGP1-FRM-004",
-            "audit --sample 0",
         ] {
             let words = std::iter::once(NAME).chain(arguments.split(' '));
             assert!(Cli::try_parse_from(words).is_err(), "{arguments}");

@@ -52,10 +52,10 @@ fn check_page(page: &str, parts: &[(&str, String)]) {
     }
 }
 
-/// Lists the commands for users. `audit` is for contributors, and has its own page.
+/// Lists the commands for users.
 fn commands() -> String {
     let suite = Cli::command();
-    let listed = suite.get_subcommands().filter(|it| it.get_name() != "audit" && !it.is_hide_set());
+    let listed = suite.get_subcommands().filter(|it| !it.is_hide_set());
     let rows = listed.map(|command| {
         let purpose = command.get_about().unwrap().to_string();
         format!("| `{}` | {} |", command.get_name(), escape(&purpose))

@@ -9,7 +9,8 @@ use crate::exit_status::Conclusion;
 
 static FIRST_ERROR: OnceLock<io::Error> = OnceLock::new();
 
-pub(super) fn print(text: &str) {
+/// Writes to standard output, and remembers a failure.
+pub fn print(text: &str) {
     remember(io::stdout().write_all(text.as_bytes()));
 }
 

@@ -66,7 +66,9 @@ pub(super) fn output_directory() -> Option<PathBuf> {
         return Some(running_workspace()?.join(target).join("debug"));
     }
 
-    let binary = suite_binary().ok()?;
+    // The audit's tests know only the audit's binary, which is beside the suite's.
+    let audit = running_workspace().and(env::var_os("CARGO_BIN_EXE_conformance-audit"));
+    let binary = audit.map(PathBuf::from).or_else(|| suite_binary().ok())?;
     let directory = binary.parent()?;
     // `cargo build` writes a dep-info file beside a binary of any profile, but `cargo test` does not.
     let is_cargos = binary.with_extension("d").is_file()

@@ -328,7 +328,7 @@ impl Implementation {
     }
 
     /// Puts the toolchain of a reference node into one of its commands.
-    pub(crate) fn complete(&self, command: &CommandLine) -> Result<CommandLine, String> {
+    pub fn complete(&self, command: &CommandLine) -> Result<CommandLine, String> {
         match self.reference {
             Some(reference) => reference.complete(command, self.wire_command.as_ref()),
             None => Ok(command.clone()),

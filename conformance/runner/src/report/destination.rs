@@ -13,7 +13,7 @@ const MAX_LINKS: usize = 40;
 
 /// What a path stands for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Destination<'a> {
+pub enum Destination<'a> {
     Stdout,
     Stderr,
     /// A device, a pipe or an inherited file descriptor, which has no contents to replace.
@@ -23,7 +23,7 @@ pub(crate) enum Destination<'a> {
 }
 
 impl<'a> Destination<'a> {
-    pub(crate) fn of(path: &'a Path) -> Self {
+    pub fn of(path: &'a Path) -> Self {
         // A discarded report must stay discarded, even if a standard stream is discarded too.
         let file = FileId::of(path).filter(|_| !is_same_file(path, Path::new("/dev/null")));
         let is_device = path.metadata().is_ok_and(|kind| !kind.is_file() && !kind.is_dir());
@@ -51,7 +51,7 @@ impl<'a> Destination<'a> {
     }
 
     /// Appends to a stream, or replaces a file.
-    pub(crate) fn write(self, contents: &[u8]) -> io::Result<()> {
+    pub fn write(self, contents: &[u8]) -> io::Result<()> {
         let written = match self {
             Self::Stdout => io::stdout().write_all(contents).and_then(|()| io::stdout().flush()),
             Self::Stderr => io::stderr().write_all(contents),

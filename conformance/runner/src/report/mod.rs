@@ -10,7 +10,7 @@ pub mod console;
 mod crash;
 pub mod datagram;
 mod description;
-pub(crate) mod destination;
+pub mod destination;
 mod facts;
 mod groups;
 pub mod html;

@@ -24,11 +24,10 @@ mod transcript;
 use std::cmp::Reverse;
 
 pub use self::generator::generate;
-pub use self::player::{Detail, Played};
-pub(crate) use self::player::{End, Trial};
+pub use self::player::{Detail, End, Played, Trial};
 pub(crate) use self::second_opinion::{ModelOpinion, replay_under_model};
-pub use self::selection::fixed_small_sequences;
-pub(crate) use self::selection::{Batch, fresh_sequence};
+pub(crate) use self::selection::Batch;
+pub use self::selection::{fixed_small_sequences, fresh_sequence};
 pub use self::sequence::Sequence;
 pub(crate) use self::shrinking::MAX_ATTEMPTS;
 pub use self::tally::{Counterexample, Tally};
@@ -40,7 +39,7 @@ use crate::spec::requirements::RequirementId;
 use crate::verdict::CaseError;
 
 /// The id of the requirement behind the name of a check, such as `LIV-009/late`.
-pub(crate) fn requirement_of(check: &str) -> String {
+pub fn requirement_of(check: &str) -> String {
     format!("MGP1-{}", check.split('/').next().unwrap_or_default())
 }
 
@@ -53,7 +52,7 @@ pub(crate) fn can_fail_profile(profile: &str) -> bool {
     modeled_requirements().any(|id| id.requirement().profile == profile)
 }
 
-pub(crate) fn can_fail_requirement(requirement: &str) -> bool {
+pub fn can_fail_requirement(requirement: &str) -> bool {
     modeled_requirements().any(|id| id == requirement)
 }
 
@@ -106,7 +105,7 @@ impl<'a> Subject<'a> {
     ///
     /// If the trial ends with [`End::Failed`], its findings are undecided: the model has seen them,
     /// but a profile that the node does not claim may explain them.
-    pub(crate) fn trial(&mut self, sequence: &Sequence, detail: Detail) -> Trial {
+    pub fn trial(&mut self, sequence: &Sequence, detail: Detail) -> Trial {
         let first = self.play_as(&self.candidates[0].clone(), sequence, detail);
         self.adapter.set_time_limit(TimeLimit::Extended);
         let trial = self.best_trial(first, sequence, detail);

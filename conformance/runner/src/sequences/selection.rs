@@ -84,7 +84,7 @@ pub fn fixed_small_sequences() -> impl Iterator<Item = Sequence> {
 }
 
 /// The sequence at this place of a search, given the sequence's own random seed.
-pub(crate) fn fresh_sequence(number: u64, seed: u64) -> Sequence {
+pub fn fresh_sequence(number: u64, seed: u64) -> Sequence {
     match number % PERIOD {
         9 | 19 => large::generate(seed),
         5 => archive::generate(seed),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use conformance_runner::audit::{self, Copy};
+use conformance_audit::{self as audit, Copy};
 use conformance_runner::cases::{self, Procedure};
 use conformance_runner::implementation::DEFAULT_SEED;
 use conformance_runner::implementation::build::checkout;

@@ -32,7 +32,6 @@ const LAYERS: &[&str] = &[
     "run",
     "interop",
     "report",
-    "audit",
     "cli",
 ];
 

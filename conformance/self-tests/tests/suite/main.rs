@@ -1,7 +1,6 @@
 //! Tests of the suite itself: its oracle, its cases, its reports and its command line.
 
 mod adapter_mistakes;
-mod audit;
 mod broken_nodes;
 mod command_line;
 mod completions;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use conformance_runner::audit::{self, Copy};
+use conformance_audit::{self as audit, Copy};
 use conformance_runner::cluster::{Datagrams, Invariant, Scenario, ScenarioResult};
 use conformance_runner::implementation::adapter::in_process::RustInProcess;
 use conformance_runner::implementation::adapter::mixed::Mixed;

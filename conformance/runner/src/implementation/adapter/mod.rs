@@ -8,7 +8,8 @@ pub mod mixed;
 pub mod preflight;
 pub mod stdio;
 
+pub(crate) use conformance_driver::adapter::fields;
+pub use conformance_driver::adapter::prefetch;
 pub use conformance_driver::adapter::{
     Adapter, AdapterError, TimeLimit, envelope, in_process, recording,
 };
-pub(crate) use conformance_driver::adapter::{fields, prefetch};

@@ -17,7 +17,7 @@ static PREFIX: LazyLock<String> =
 static CREATING: Mutex<()> = Mutex::new(());
 
 /// Creates a directory, which is deleted when the result is dropped.
-pub(crate) fn directory() -> io::Result<TempDir> {
+pub fn directory() -> io::Result<TempDir> {
     let _turn = lock(&CREATING);
     TempDir::with_prefix(&*PREFIX)
 }

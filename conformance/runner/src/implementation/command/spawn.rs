@@ -19,7 +19,7 @@ pub(super) fn child(command: &mut Command) -> io::Result<Child> {
 }
 
 /// Runs the command without input until it exits, and collects its output.
-pub(crate) fn output(command: &mut Command) -> io::Result<Output> {
+pub fn output(command: &mut Command) -> io::Result<Output> {
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     child(command)?.wait_with_output()
 }

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 pub use self::narration::Detail;
 use self::shown_datagrams::EarlierDatagram;
 pub use self::trial::Played;
-pub(crate) use self::trial::{End, Trial};
+pub use self::trial::{End, Trial};
 use super::Subject;
 use super::peers::{Datagram, Peers};
 use super::sequence::{Action, Body, Sequence};

@@ -39,13 +39,13 @@ impl Played {
 }
 
 /// A sequence that was played as far as possible.
-pub(crate) struct Trial {
+pub struct Trial {
     pub played: Played,
     pub end: End,
 }
 
 /// Why a sequence does not continue.
-pub(crate) enum End {
+pub enum End {
     /// No action is left, or the node has left the cluster.
     Done,
     /// The sequence has used up its requests.

@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::process::Command;
 use std::time::Duration;
 
-use conformance_runner::audit::{self, Copy, Fault};
+use conformance_audit::{self as audit, Copy, Fault};
 use conformance_runner::cluster::Recorded;
 use conformance_runner::implementation::build::checkout;
 use conformance_runner::implementation::test_paths::suite_binary;

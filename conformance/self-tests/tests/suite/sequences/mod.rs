@@ -7,6 +7,8 @@ mod verdicts;
 use std::path::Path;
 use std::process::Command;
 
+use clap::Parser;
+use conformance_audit::command::Audit;
 use conformance_runner::implementation::adapter::in_process::RustInProcess;
 use conformance_runner::implementation::test_paths::{in_checkout, suite_binary};
 use conformance_runner::implementation::{Adapter, AdapterError, built_in};
@@ -346,10 +348,9 @@ fn permitted_variants_of_the_python_node_pass_their_saved_sequences() {
 /// in `change`.
 fn replay_on_variants(name: &str, variants: &[&str], change: &str) {
     let directory = tempfile::tempdir().unwrap();
-    let mut write = Command::new(suite_binary());
-    write.args(["audit", "--variants", "--write"]).arg(directory.path());
-    write.args(variants.iter().flat_map(|variant| ["--variant", variant]));
-    let nodes = String::from_utf8(write.output().unwrap().stdout).unwrap();
+    let mut arguments = vec!["audit", "--variants", "--write", directory.path().to_str().unwrap()];
+    arguments.extend(variants.iter().flat_map(|variant| ["--variant", variant]));
+    let nodes = Audit::parse_from(arguments).run().unwrap().text;
     assert_eq!(nodes.lines().count(), 1, "{name} needs one node with all its variants");
 
     let output = replay(name, &directory.path().join("1/python-node"), change);

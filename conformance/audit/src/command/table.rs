@@ -1,23 +1,23 @@
-//! `audit --table`: checks or updates the table of what catches each fault.
+//! `--table`: checks or updates the table of what catches each fault.
 
 use std::fmt::Write as _;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use conformance_runner::cases;
+use conformance_runner::exit_status::Conclusion;
+use conformance_runner::run::in_parallel;
+use conformance_runner::sequences::requirement_of;
 use serde_json::json;
 
 use super::{Audit, Report, workers};
-use crate::audit::detection::{self, FILE, Row, Sequences};
-use crate::audit::{self, Fault, records};
-use crate::cases;
-use crate::exit_status::Conclusion;
-use crate::run::in_parallel;
-use crate::sequences::requirement_of;
+use crate::detection::{self, FILE, Row, Sequences};
+use crate::{Fault, records};
 
 /// Measures the selected faults. A row that differs from the table is a problem unless it is
 /// updated.
 pub(super) fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, String> {
-    let all = audit::read(repository)?;
+    let all = crate::read(repository)?;
     let committed = detection::read(repository)?;
     let faults = audit.select_faults(all.clone())?;
     let suite = cases::quick(1);
@@ -87,7 +87,7 @@ fn measure_all(
             Ok(row) => row.checks().unwrap_or_default().join(" "),
             Err(_) => "error".to_owned(),
         };
-        eprintln!("{count}/{} {}: {checks}", faults.len(), fault.name);
+        note!("{count}/{} {}: {checks}", faults.len(), fault.name);
         row
     })
 }

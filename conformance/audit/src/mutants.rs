@@ -4,14 +4,14 @@
 use std::path::Path;
 use std::process::Command;
 
+use conformance_runner::cases::{Case, CaseKind, Needs};
+use conformance_runner::implementation::Implementation;
+use conformance_runner::implementation::command::spawn;
+use conformance_runner::implementation::reference::python_executable;
+use conformance_runner::run::{self, Outcome, OutcomeStatus, Progress, Results};
 use serde::{Deserialize, Serialize};
 
 use super::{Base, Copy, Fault};
-use crate::cases::{Case, CaseKind, Needs};
-use crate::implementation::Implementation;
-use crate::implementation::command::spawn;
-use crate::implementation::reference::python_executable;
-use crate::run::{self, Outcome, OutcomeStatus, Progress, Results};
 
 /// The script that enumerates and samples the mutants, relative to the repository.
 const SCRIPT: &str = "conformance/audit/mutants.py";

@@ -2,12 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use conformance_runner::cases::{Case, Needs};
+use conformance_runner::oracle::source_files::is_source;
+use conformance_runner::spec::requirements;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-
-use crate::cases::{Case, Needs};
-use crate::oracle::source_files::is_source;
-use crate::spec::requirements;
 
 /// The directory of the faults, relative to the repository. It has one file for each chapter.
 pub const DIRECTORY: &str = "conformance/audit/faults";

@@ -5,16 +5,17 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::{Base, Copy, Fault, START, Silent, Way, allow_for_load, find, is_finding};
-use crate::cases::{Case, Level, Needs};
-use crate::implementation::Implementation;
-use crate::implementation::adapter::in_process::RustInProcess;
-use crate::implementation::adapter::prefetch::StatePrefetcher;
-use crate::run;
-use crate::sequences::{
+use conformance_runner::cases::{Case, Level, Needs};
+use conformance_runner::implementation::Implementation;
+use conformance_runner::implementation::adapter::in_process::RustInProcess;
+use conformance_runner::implementation::adapter::prefetch::StatePrefetcher;
+use conformance_runner::run;
+use conformance_runner::sequences::{
     Detail, End, Sequence, Subject, can_fail_requirement, fixed_small_sequences,
 };
-use crate::spec::requirements::RequirementId;
+use conformance_runner::spec::requirements::RequirementId;
+
+use super::{Base, Copy, Fault, START, Silent, Way, allow_for_load, find, is_finding};
 
 /// The table's file, relative to the repository.
 pub(crate) const FILE: &str = "conformance/audit/detection.tsv";
@@ -296,15 +297,16 @@ pub(crate) fn write(repository: &Path, faults: &[Fault], rows: &[Row]) -> Result
 
 #[cfg(test)]
 mod tests {
+    use conformance_runner::implementation::build::checkout;
+    use conformance_runner::oracle::model::VETTED;
+
     use super::*;
-    use crate::implementation::build::checkout;
-    use crate::oracle::model::VETTED;
 
     const ADVICE: &str = "see conformance/audit/README.md";
 
     fn table() -> (Vec<Fault>, Vec<Row>) {
         let repository = checkout().unwrap();
-        (crate::audit::read(&repository).unwrap(), read(&repository).unwrap())
+        (crate::read(&repository).unwrap(), read(&repository).unwrap())
     }
 
     #[test]
@@ -323,7 +325,7 @@ mod tests {
     #[test]
     fn no_fault_that_a_peer_has_seen_has_an_excuse() {
         let (faults, rows) = table();
-        let suite = crate::cases::quick(1);
+        let suite = conformance_runner::cases::quick(1);
         let is_seen = |fault: &&Fault| {
             rows.iter().any(|row| row.is_about(fault) && row.is_caught_over_udp(&suite))
         };

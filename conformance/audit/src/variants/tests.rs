@@ -1,8 +1,9 @@
+use conformance_runner::cases;
+use conformance_runner::implementation::build::checkout;
+
 use super::alarms::Runner;
 use super::changes::{Comparison, Evidence};
 use super::*;
-use crate::cases;
-use crate::implementation::build::checkout;
 
 const RECEIVE: &str = "_protocol/machine/receive.py";
 const FIRST_MEMBER: &str = "MGP1-LIV-003/first-member";

@@ -1,4 +1,4 @@
-//! `audit --variants`: whether the suite accepts correct nodes that differ from the reference nodes.
+//! `--variants`: whether the suite accepts correct nodes that differ from the reference nodes.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -6,18 +6,18 @@ use std::thread::available_parallelism;
 use std::time::Instant;
 
 use clap::{Args, ValueEnum};
+use conformance_runner::cases::glob::matches;
+use conformance_runner::cases::seed::Seed;
+use conformance_runner::cases::{self, Case, Needs};
+use conformance_runner::exit_status::Conclusion;
+use conformance_runner::implementation::DEFAULT_SEED;
+use conformance_runner::run::in_parallel;
 use serde_json::{Value, json};
 
 use super::{Audit, Report, select};
-use crate::audit::variants::alarms::{Cause, Runner};
-use crate::audit::variants::changes::{Comparison, Evidence};
-use crate::audit::variants::{self, Original, Variant, groups, sequence_cases};
-use crate::cases::glob::matches;
-use crate::cases::seed::Seed;
-use crate::cases::{self, Case, Needs};
-use crate::exit_status::Conclusion;
-use crate::implementation::DEFAULT_SEED;
-use crate::run::in_parallel;
+use crate::variants::alarms::{Cause, Runner};
+use crate::variants::changes::{Comparison, Evidence};
+use crate::variants::{self, Original, Variant, groups, sequence_cases};
 
 /// The number of generated sequences in which a variant's change is looked for.
 const SEQUENCES_FOR_CHANGES: u64 = 200;
@@ -176,12 +176,12 @@ fn find_causes<'v>(
         let size = group.len();
         let count = alarms.len();
         let took = began.elapsed().as_secs();
-        eprintln!("group {number} of {}: {size} variants, {count} alarms, {took} s", groups.len());
+        note!("group {number} of {}: {size} variants, {count} alarms, {took} s", groups.len());
 
         if options.split || alarms.is_empty() {
             // Splitting is slow, so the alarms must not wait for the report.
             for alarm in &alarms {
-                eprintln!("  {}: {}", alarm.case.as_deref().unwrap_or("the run"), alarm.summary);
+                note!("  {}: {}", alarm.case.as_deref().unwrap_or("the run"), alarm.summary);
             }
             runner.split(group, cases, alarms)
         } else {
@@ -225,7 +225,7 @@ fn check_changes(
         if let Ok(Evidence::Case(id)) = &found
             && variant.shown_by.as_ref() != Some(id)
         {
-            eprintln!("note: {} is checked faster with shown_by = {id:?}", describe(&[variant]));
+            note!("note: {} is checked faster with shown_by = {id:?}", describe(&[variant]));
         }
         found
     });

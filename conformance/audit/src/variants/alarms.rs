@@ -2,14 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use conformance_runner::cases::{Case, Needs};
+use conformance_runner::checks::{self, expect};
+use conformance_runner::run::{
+    self, Claim, Conformance, Omission, Outcome, OutcomeStatus, Results,
+};
+use conformance_runner::verdict::Verdict;
 use serde::Serialize;
 
 use super::{Original, Variant, groups};
-use crate::audit::Silent;
-use crate::cases::{Case, Needs};
-use crate::checks::{self, expect};
-use crate::run::{self, Claim, Conformance, Omission, Outcome, OutcomeStatus, Results};
-use crate::verdict::Verdict;
+use crate::Silent;
 
 /// A result that a correct node must not get.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

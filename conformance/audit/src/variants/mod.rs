@@ -10,19 +10,19 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use conformance_runner::cases::glob::matches;
+use conformance_runner::cases::seed::Seed;
+use conformance_runner::cases::{Case, CaseKind, Needs, declare};
+use conformance_runner::checks::expect;
+use conformance_runner::implementation::Adapter;
+use conformance_runner::sequences::{Detail, Sequence, Subject, Tally, fresh_sequence};
+use conformance_runner::spec::requirements::{self, Keyword};
+use conformance_runner::verdict::CaseError;
 use serde::Deserialize;
 
 use super::copies::write_node;
 use super::faults::{locate, read_directory};
 use super::{Base, Copy, Replacement, allow_for_load};
-use crate::cases::glob::matches;
-use crate::cases::seed::Seed;
-use crate::cases::{Case, CaseKind, Needs, declare};
-use crate::checks::expect;
-use crate::implementation::Adapter;
-use crate::sequences::{Detail, Sequence, Subject, Tally, fresh_sequence};
-use crate::spec::requirements::{self, Keyword};
-use crate::verdict::CaseError;
 
 /// The directory of the variants, relative to the repository.
 pub(crate) const DIRECTORY: &str = "conformance/audit/variants";

@@ -2,15 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
+use conformance_runner::cases::glob::matches;
+use conformance_runner::implementation::command::scratch;
+use conformance_runner::implementation::node::placeholders::PLACEHOLDERS;
+use conformance_runner::implementation::reference::Reference;
+use conformance_runner::implementation::{self, Implementation};
+use conformance_runner::oracle::source_files::is_source;
 use tempfile::TempDir;
 
 use super::faults::{Base, Fault, Paths};
-use crate::cases::glob::matches;
-use crate::implementation::command::scratch;
-use crate::implementation::node::placeholders::PLACEHOLDERS;
-use crate::implementation::reference::Reference;
-use crate::implementation::{self, Implementation};
-use crate::oracle::source_files::is_source;
 
 /// A copy of a node in a folder of its own.
 pub struct Copy {

@@ -2,8 +2,9 @@
 
 use std::cmp::Reverse;
 
+use conformance_runner::cases::seed::Seed;
+
 use super::Variant;
-use crate::cases::seed::Seed;
 
 /// Divides the variants into compatible groups. It aims at `wanted` groups, and adds groups only if
 /// conflicts require them.

@@ -1,7 +1,17 @@
 //! Runs the suite on deliberately broken nodes, each of which is the Python node or the small Go
 //! node with one change. The nodes of `variants` are changed too, but are still correct.
+#![forbid(unsafe_code)]
 
-pub(crate) mod command;
+/// Prints a line of progress. `eprintln!` would panic if standard error is closed, as it is after
+/// `2>&1 | head`, and the panic would replace the exit status.
+macro_rules! note {
+    ($($arguments:tt)*) => {{
+        use std::io::Write as _;
+        let _ = writeln!(std::io::stderr(), $($arguments)*);
+    }};
+}
+
+pub mod command;
 mod copies;
 mod detection;
 mod faults;
@@ -12,16 +22,16 @@ mod variants;
 use std::path::Path;
 use std::time::Duration;
 
+use conformance_runner::cases::{Case, CaseKind, Needs};
+use conformance_runner::implementation::Implementation;
+use conformance_runner::report::in_order;
+use conformance_runner::run::details::Details;
+use conformance_runner::run::{self, Conformance, Outcome, OutcomeStatus, Progress, Results};
+use conformance_runner::spec::requirements;
 use serde::Serialize;
 
 pub use self::copies::{Copy, optional_placeholders};
 pub use self::faults::{Base, DIRECTORY, Fault, Replacement, read};
-use crate::cases::{Case, CaseKind, Needs};
-use crate::implementation::Implementation;
-use crate::report::in_order;
-use crate::run::details::Details;
-use crate::run::{self, Conformance, Outcome, OutcomeStatus, Progress, Results};
-use crate::spec::requirements;
 
 /// How many cases may fail through an adapter. These are enough to show a common cause.
 const MAX_FAILURES: usize = 5;
@@ -67,7 +77,8 @@ fn allow_for_load(implementation: &mut Implementation) {
     implementation.options.limits.case = Some(Duration::from_secs(600));
 }
 
-struct Silent;
+/// Shows no progress.
+pub struct Silent;
 
 impl Progress for Silent {
     fn begin(&self, _: &str, _: &str, _: usize) {}

@@ -1,4 +1,4 @@
-//! `audit`: which deliberately broken nodes the suite finds, and what its report names first.
+//! The command: which deliberately broken nodes the suite finds, and what its report names first.
 //! This file holds the options. The listed faults, the detection table, mechanical mutants and
 //! permitted variants have their own modules.
 
@@ -13,21 +13,24 @@ use std::thread::available_parallelism;
 use std::time::Instant;
 
 use clap::builder::RangedU64ValueParser;
-use clap::{ArgGroup, Args};
+use clap::{ArgGroup, Parser};
+use conformance_runner::cases::{Case, glob::matches, seed::Seed};
+use conformance_runner::cli::print;
+use conformance_runner::exit_status::Conclusion;
+use conformance_runner::implementation::DEFAULT_SEED;
+use conformance_runner::implementation::build::checkout;
+use conformance_runner::report::destination::Destination;
 use rand::seq::IndexedRandom;
 use serde_json::Value;
 
-use crate::audit::{self, Base, Fault};
-use crate::cases::{Case, glob::matches, seed::Seed};
-use crate::exit_status::Conclusion;
-use crate::implementation::DEFAULT_SEED;
-use crate::implementation::build::checkout;
-use crate::report::destination::Destination;
+use crate::{Base, Fault};
 
-#[derive(Debug, Args)]
+/// Run the suite on broken nodes that it must catch, or on correct variants that it must accept
+#[derive(Debug, Parser)]
+#[command(version)]
 #[command(group = ArgGroup::new("instead").args(["mutants", "variants"]))]
 #[command(group = ArgGroup::new("seeded").args(["mutants", "variants", "table"]))]
-pub(crate) struct Audit {
+pub struct Audit {
     /// Try only the faults or mutants with this name or requirement; * matches anything (repeatable)
     #[arg(long = "fault", value_name = "PATTERN")]
     faults: Vec<String>,
@@ -79,25 +82,20 @@ pub(crate) struct Audit {
 const WORKERS: usize = 2;
 
 /// What an audit prints and writes.
-struct Report {
-    text: String,
+pub struct Report {
+    /// What goes to standard output.
+    pub text: String,
     json: Value,
     conclusion: Conclusion,
 }
 
-pub(crate) fn main(audit: &Audit, print: fn(&str)) -> Result<Conclusion, String> {
+/// Runs the audit, and prints its report.
+pub fn main(audit: &Audit) -> Result<Conclusion, String> {
     let began = Instant::now();
-    let repository = checkout().map_err(|e| e.to_string())?;
-
-    let report = match audit.mutants {
-        Some(count) => mutants::try_sample(audit, &repository, count)?,
-        None if audit.variants => variants::try_all(audit, &repository)?,
-        None if audit.table => table::try_faults(audit, &repository)?,
-        None => faults::try_listed(audit, &repository)?,
-    };
+    let report = audit.run()?;
 
     print(&report.text);
-    eprintln!("took {:.0} s", began.elapsed().as_secs_f64());
+    note!("took {:.0} s", began.elapsed().as_secs_f64());
     if let Some(file) = &audit.json {
         Destination::of(file)
             .write(format!("{:#}\n", report.json).as_bytes())
@@ -116,13 +114,24 @@ fn workers() -> usize {
 }
 
 impl Audit {
+    /// Tries the nodes that the options select.
+    pub fn run(&self) -> Result<Report, String> {
+        let repository = checkout().map_err(|e| e.to_string())?;
+        match self.mutants {
+            Some(count) => mutants::try_sample(self, &repository, count),
+            None if self.variants => variants::try_all(self, &repository),
+            None if self.table => table::try_faults(self, &repository),
+            None => faults::try_listed(self, &repository),
+        }
+    }
+
     fn omitted_placeholders(&self) -> Result<Vec<&'static str>, String> {
         let mut omitted = Vec::new();
         for pattern in &self.without {
-            let matching: Vec<_> = audit::optional_placeholders(pattern).collect();
+            let matching: Vec<_> = crate::optional_placeholders(pattern).collect();
             if matching.is_empty() {
                 return Err(format!(
-                    "--without '{pattern}' matches no optional placeholder; `run --help` lists them"
+                    "--without '{pattern}' matches no optional placeholder; `mumbai-conformance run --help` lists them"
                 ));
             }
             omitted.extend(matching);
@@ -142,7 +151,7 @@ impl Audit {
         let selection = select(&mut wanted, &self.faults, |fault| [&fault.name, &fault.breaks]);
         selection.map_err(|pattern| {
             let node = if self.node.is_some() { " for this --node" } else { "" };
-            format!("--fault '{pattern}' matches no fault in {}{node}", audit::DIRECTORY)
+            format!("--fault '{pattern}' matches no fault in {}{node}", crate::DIRECTORY)
         })?;
 
         Ok(match self.sample {
@@ -172,4 +181,24 @@ fn select<'a, T, const N: usize>(
     let is_selected = |item: &T| patterns.iter().any(|pattern| is_match(pattern, item));
     items.retain(|item| patterns.is_empty() || is_selected(item));
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+
+    #[test]
+    fn an_empty_sample_is_refused() {
+        assert!(Audit::try_parse_from(["audit", "--sample", "1"]).is_ok());
+        assert!(Audit::try_parse_from(["audit", "--sample", "0"]).is_err());
+    }
+
+    #[test]
+    fn every_argument_has_help_text() {
+        for argument in Audit::command().get_arguments() {
+            assert!(argument.get_help().is_some(), "{}", argument.get_id());
+        }
+    }
 }

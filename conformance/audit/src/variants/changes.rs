@@ -9,16 +9,16 @@ use std::process::Stdio;
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
+use conformance_runner::cases::{Case, Needs, Procedure};
+use conformance_runner::implementation::command::CommandLine;
+use conformance_runner::implementation::command::tail::Tail;
+use conformance_runner::implementation::{Adapter, AdapterError};
+use conformance_runner::lock;
+use conformance_runner::spec::requirements;
 use serde_json::Value;
 
 use super::{Original, Variant, sequence_number};
-use crate::audit::{Base, Copy};
-use crate::cases::{Case, Needs, Procedure};
-use crate::implementation::command::CommandLine;
-use crate::implementation::command::tail::Tail;
-use crate::implementation::{Adapter, AdapterError};
-use crate::lock;
-use crate::spec::requirements;
+use crate::{Base, Copy};
 
 const DEMO_TIME_LIMIT: Duration = Duration::from_secs(60);
 /// The number of generated sequences that count as [`Relevance::FirstSequence`].

@@ -10,11 +10,12 @@
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use conformance_runner::cases::{self, Case, CaseKind};
+use conformance_runner::run::in_parallel;
+
 use super::findings::{self, Finding, Findings, Trial, is_found, is_visible};
 use super::{Audit, Report, workers};
-use crate::audit::{self, Base, Fault, FirstFailure, Way, detection};
-use crate::cases::{self, Case, CaseKind};
-use crate::run::in_parallel;
+use crate::{Base, Fault, FirstFailure, Way, detection};
 
 /// The random seed of the cases, which `--seed` does not change.
 const CASE_SEED: u64 = 1;
@@ -25,7 +26,7 @@ pub(super) fn try_listed(audit: &Audit, repository: &Path) -> Result<Report, Str
     let runner = Runner {
         audit,
         repository,
-        faults: audit.select_faults(audit::read(repository)?)?,
+        faults: audit.select_faults(crate::read(repository)?)?,
         omitted: audit.omitted_placeholders()?,
         cases: cases::quick(CASE_SEED),
     };
@@ -79,7 +80,7 @@ impl Runner<'_> {
 
             let count = done.fetch_add(1, Ordering::Relaxed) + 1;
             let name = trial.fault_name(&self.faults);
-            eprintln!("{count}/{} {:?}: {name}: {}", trials.len(), trial.way, describe(&found));
+            note!("{count}/{} {:?}: {name}: {}", trials.len(), trial.way, describe(&found));
             (trial, found)
         });
         findings.into_iter().collect()
@@ -96,7 +97,7 @@ impl Runner<'_> {
         };
 
         let cases: Vec<&Case> = self.cases.iter().filter(is_wanted).collect();
-        audit::find(self.repository, &cases, trial.way, fault, &self.omitted)
+        crate::find(self.repository, &cases, trial.way, fault, &self.omitted)
     }
 
     /// A node need not offer an optional feature, so a missing placeholder may hide a fault in that
@@ -109,7 +110,7 @@ impl Runner<'_> {
         for trial in passed {
             let Some(index) = trial.fault else { continue };
             let fault = Some(&self.faults[index]);
-            let retried = audit::find(self.repository, &conditional, trial.way, fault, &[]);
+            let retried = crate::find(self.repository, &conditional, trial.way, fault, &[]);
             let is_excused = retried.is_ok_and(|found| found.case.is_some());
             if is_excused {
                 findings.remove(&trial);

@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use comfy_table::{Table, presets};
+use conformance_runner::exit_status::Conclusion;
+use conformance_runner::spec::message::with;
 use serde_json::{Value, json};
 
 use super::Report;
-use crate::audit::detection::Row;
-use crate::audit::{Base, Fault, FirstFailure, Way};
-use crate::exit_status::Conclusion;
-use crate::spec::message::with;
+use crate::detection::Row;
+use crate::{Base, Fault, FirstFailure, Way};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Trial {

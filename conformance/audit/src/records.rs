@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use conformance_runner::cases::Case;
+
 use super::Fault;
 use super::detection::{self, Row};
-use crate::cases::Case;
 
 const PAGE: &str = "docs/how-testing-works.md";
 // The markers around the generated part of `PAGE`.
@@ -53,14 +54,16 @@ pub(super) fn shares(faults: &[Fault], rows: &[Row], suite: &[Case]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use conformance_runner::implementation::build::checkout;
+
     use super::*;
-    use crate::implementation::build::checkout;
 
     #[test]
     fn the_manual_has_the_current_totals() {
         let repository = checkout().unwrap();
         let page = read_page(&repository).unwrap();
-        let current = with_current_totals(&page, &repository, &crate::cases::quick(1)).unwrap();
+        let current =
+            with_current_totals(&page, &repository, &conformance_runner::cases::quick(1)).unwrap();
         assert!(page == current, "run `conformance/record REQUIREMENT` to update {PAGE}");
     }
 }

@@ -1,16 +1,20 @@
-//! The deliberately broken nodes of `conformance audit`.
+//! The deliberately broken nodes of the audit.
 
 use std::collections::BTreeSet;
 
-use conformance_runner::audit::mutants::{self, Mutant, Severity};
-use conformance_runner::audit::{self, Base, Fault, Way};
+use conformance_allocator as _;
+use conformance_audit::mutants::{self, Mutant, Severity};
+use conformance_audit::{self as audit, Base, Fault, Silent, Way};
 use conformance_runner::cases::{self, Case};
 use conformance_runner::implementation::{self, build::checkout};
 use conformance_runner::run;
 use conformance_runner::spec::requirements;
 use conformance_runner::verdict::Verdict;
 
-use crate::{Quiet, assert_none};
+/// Fails with a list where there is anything on it.
+fn assert_none(what: &str, found: &[String]) {
+    assert!(found.is_empty(), "{} {what}:\n{}", found.len(), found.join("\n"));
+}
 
 #[test]
 fn every_fault_applies_to_its_nodes_and_breaks_a_requirement_that_exists() {
@@ -88,7 +92,7 @@ fn a_timeline_over_udp_fails_a_broken_python_node_and_passes_the_correct_one() {
         let node = [copy.implementation.clone()];
         // The other tests load the machine, and a timeline that is always late is skipped.
         let mut verdicts = (0..10)
-            .map(|_| run::run(&node, &cases, 1, &Quiet).outcomes.remove(0).verdict().clone());
+            .map(|_| run::run(&node, &cases, 1, &Silent).outcomes.remove(0).verdict().clone());
         verdicts
             .find(|verdict| !matches!(verdict, Verdict::Skipped(_)))
             .expect("an attempt without delays")

@@ -1,18 +1,18 @@
-//! `audit --mutants`: how many mechanical mutants the suite finds, without and with the model.
+//! `--mutants`: how many mechanical mutants the suite finds, without and with the model.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use comfy_table::{Table, presets};
+use conformance_runner::cases::{self, Case};
+use conformance_runner::exit_status::Conclusion;
+use conformance_runner::implementation::DEFAULT_SEED;
+use conformance_runner::run::in_parallel;
+use conformance_runner::spec::message;
 use serde_json::json;
 
 use super::{Audit, Report, select, workers};
-use crate::audit::mutants::{self, Measurement, Mutant, Severity, WorstResult};
-use crate::cases::{self, Case};
-use crate::exit_status::Conclusion;
-use crate::implementation::DEFAULT_SEED;
-use crate::run::in_parallel;
-use crate::spec::message;
+use crate::mutants::{self, Measurement, Mutant, Severity, WorstResult};
 
 /// The results of the suite for a sample of mutants.
 struct Measurements {
@@ -79,7 +79,7 @@ fn measure_all(
 
         let count = done.fetch_add(1, Ordering::Relaxed) + 1;
         let name = mutant.map_or("no mutant", |mutant| &mutant.name);
-        eprintln!("{count}/{} {name}: {}", jobs.len(), describe(&measurement));
+        note!("{count}/{} {name}: {}", jobs.len(), describe(&measurement));
         Ok(measurement)
     });
 
