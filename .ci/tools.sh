@@ -139,21 +139,6 @@ use_go() {
     fail "this step needs Go $wanted or newer, but $(command -v go) is $found; install a newer Go"
 }
 
-# Provides Rust's standard library for other targets, from conda-forge if micromamba is installed, or else from rustup.
-use_rust_targets() {
-  local version target packages=()
-  if ! command -v micromamba >/dev/null; then
-    rustup target add "$@"
-    return
-  fi
-  version=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
-  for target in "$@"; do packages+=("rust-std-$target=$version"); done
-  [[ -x $TARGET/cross/bin/cargo ]] ||
-    micromamba create --quiet --yes --prefix "$TARGET/cross" --channel conda-forge "rust=$version" "${packages[@]}" ||
-    skip "checking for $* needs Rust $version, which micromamba could not install"
-  PATH=$TARGET/cross/bin:$PATH
-}
-
 # Provides Traefik, CoreDNS and a recent nginx from conda-forge, because Debian 12 and Ubuntu 24.04 lack them. GitHub's
 # runners have conda. Without conda or micromamba their tests are skipped, which is an error on GitHub.
 use_consumers() {
