@@ -227,8 +227,10 @@ class JournalTest {
         enqueue("k", "queued");
         file.queue().add(Collections.nCopies(JournalQueue.MAX_QUEUED_ENTRIES, store.get("k")));
         enqueue("k", "dropped");
+        assertFalse(file.isSaved());
 
         file.saveIfDue(source);
+        assertTrue(file.isSaved());
         assertEquals(Map.of("k", "dropped"), afterCrash());
     }
 
