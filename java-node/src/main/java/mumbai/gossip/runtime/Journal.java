@@ -27,6 +27,9 @@ import java.util.concurrent.ConcurrentHashMap;
 final class Journal implements Closeable {
     private static final System.Logger LOGGER = new BackgroundLogger(Journal.class);
 
+    /** Held while the unfinished file of a snapshot takes up space. */
+    final Object snapshotSpace = new Object();
+
     private final Path directory;
     private final JournalFiles files;
     private final DirectoryLock lock;
@@ -46,6 +49,8 @@ final class Journal implements Closeable {
     private long number = ChronoUnit.MICROS.between(Instant.EPOCH, Instant.now());
     /** Null until the first append to this journal. Unlike a channel, it survives an interrupt of the writer. */
     private OutputStream out;
+    /** The length of the open file. */
+    private long length;
     /** The bytes that were appended since {@link #beginSnapshot}. */
     private long bytes;
     /** Why the journal has a gap, or null. */
@@ -110,18 +115,34 @@ final class Journal implements Closeable {
             }
             if (out == null) {
                 out = open();
+                length = Files.size(files.path(number));
             }
 
             byte[] lines = JournalFiles.lines(batch.entries()).getBytes(StandardCharsets.UTF_8);
-            out.write(lines);
+            write(lines);
             bytes += lines.length;
             unsynced.add(files.path(number));
             if (batch.hasOverflowed()) {
                 throw new IOException("the disk is too slow");
             }
         } catch (IOException | RuntimeException | OutOfMemoryError e) {
+            // The file's length is unknown now.
+            closeFile();
             gap = e;
         }
+    }
+
+    /** Tries twice, because a snapshot that fills the disk frees that space once it has failed. */
+    private void write(byte[] lines) throws IOException {
+        try {
+            out.write(lines);
+        } catch (IOException _) {
+            synchronized (snapshotSpace) {
+                int done = Math.clamp(Files.size(files.path(number)) - length, 0, lines.length);
+                out.write(lines, done, lines.length - done);
+            }
+        }
+        length += lines.length;
     }
 
     private OutputStream open() throws IOException {
