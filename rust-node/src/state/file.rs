@@ -10,13 +10,12 @@ use mumbai_gossip_proto::internal::shell_advice;
 
 use super::chain::Chain;
 use super::error::{StateError, read_text};
-use super::format::{self, Content, Fields, VERSION};
+use super::format::{self, Content, Fields, Skipped, VERSION};
 use super::journal::Journal;
 use super::lock::{FILE_MODE, StateLock};
 use super::strays::{self, Stray};
 use crate::atomic_file::Replacement;
 use crate::protocol::Snapshot;
-use crate::wire::Reason;
 
 /// A node's `state.json`. It is replaced atomically, so a crash leaves the last complete file.
 #[derive(Debug)]
@@ -50,7 +49,7 @@ impl Found {
         Self { state: None, is_damaged: false, chain: Chain::empty() }
     }
 
-    fn intact(directory: &Path, content: Content<'_>) -> Result<Self, StateError> {
+    fn intact(directory: &Path, content: Content) -> Result<Self, StateError> {
         let Content { mut snapshot, journal, .. } = content;
         let chain = match journal {
             Some(first) => Chain::starting_at(directory, first)?,
@@ -309,11 +308,7 @@ fn check_access(path: &Path) -> io::Result<()> {
 }
 
 /// `None` if the text is damaged. Fails for the state of a later version or of another cluster.
-fn parse<'a>(
-    path: &Path,
-    text: &'a [u8],
-    own_cluster: &str,
-) -> Result<Option<Content<'a>>, StateError> {
+fn parse(path: &Path, text: &[u8], own_cluster: &str) -> Result<Option<Content>, StateError> {
     let Some(file) = Fields::read(text) else { return Ok(None) };
     let path = path.to_owned();
     if let Some(later) = file.version().filter(|version| *version > VERSION) {
@@ -364,7 +359,7 @@ fn describe_damage(text: &[u8]) -> String {
     }
 }
 
-fn describe_skipped(path: &Path, skipped: &[(&str, Reason)]) -> Option<String> {
+fn describe_skipped(path: &Path, skipped: &[Skipped]) -> Option<String> {
     let (name, reason) = skipped.first()?;
     let count = skipped.len();
     Some(format!(

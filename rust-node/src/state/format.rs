@@ -1,11 +1,11 @@
 //! The JSON text of the state file, which `file.rs` stores.
 
-use std::borrow::Cow;
 use std::collections::HashSet;
 use std::io::{self, Write};
 use std::sync::Arc;
 
 use mumbai_gossip_proto::internal::{Json, parse_value, parts, read_address};
+use serde_json::Value;
 
 use crate::protocol::Snapshot;
 use crate::wire::{Entry, Reason};
@@ -33,14 +33,16 @@ pub(crate) fn encode(
     writeln!(file, r#""members":[{members}],"updated":{updated},"version":{VERSION}}}"#)
 }
 
+/// The key of an invalid entry, or an invalid member, as a JSON text.
+pub(crate) type Skipped = (String, Reason);
+
 /// The valid contents of a state file.
-pub(crate) struct Content<'a> {
+pub(crate) struct Content {
     pub(crate) cluster: String,
     pub(crate) snapshot: Snapshot,
     /// The first journal that follows the snapshot, if the file names one.
     pub(crate) journal: Option<u64>,
-    /// The keys of invalid entries and the invalid members, as in the text.
-    pub(crate) skipped: Vec<(&'a str, Reason)>,
+    pub(crate) skipped: Vec<Skipped>,
     /// Whether the file has entries, and all of them are invalid.
     pub(crate) has_lost_all_entries: bool,
 }
@@ -78,29 +80,19 @@ impl<'a> Fields<'a> {
     }
 
     /// Returns `None` if a field is missing, repeated or invalid.
-    pub(crate) fn content(&self) -> Option<Content<'a>> {
+    pub(crate) fn content(&self) -> Option<Content> {
         self.version()?;
         let mut skipped = Vec::new();
 
-        let mut entries = Vec::new();
-        let items = parts(self.text("entries")?, '{')?;
-        let (items, _) = items.as_chunks();
-        let mut keys = HashSet::with_capacity(items.len());
-        for [key, item] in items {
-            match Entry::read_text(key, item) {
-                Ok(entry) if keys.insert(unescaped(key, &entry)) => entries.push(Arc::new(entry)),
-                Ok(_) => skipped.push((*key, Reason::JsonDuplicate)),
-                Err(reason) => skipped.push((*key, reason)),
-            }
-        }
-
-        let has_lost_all_entries = entries.is_empty() && !items.is_empty();
+        let entries = read_entries(self.text("entries")?, &mut skipped)?;
+        let has_lost_all_entries = entries.is_empty() && !skipped.is_empty();
+        let entries = without_repeats(entries, &mut skipped);
 
         let mut members = Vec::new();
         for text in parts(self.text("members")?, '[')? {
             match parse_value(text, 0).ok().and_then(|json| read_address(json.as_str()?)) {
                 Some(member) => members.push(member),
-                None => skipped.push((text, Reason::EnvelopeAddress)),
+                None => skipped.push((text.to_owned(), Reason::EnvelopeAddress)),
             }
         }
 
@@ -112,9 +104,29 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// An entry's key, borrowed from its JSON text if possible. Copies would leave a hole beside each
-/// entry in the heap, which a large store never fills again.
-fn unescaped<'a>(key: &'a str, entry: &Entry) -> Cow<'a, str> {
-    let bare = key.trim_matches('"');
-    if bare == entry.key { bare.into() } else { entry.key.clone().into() }
+/// Reads the valid items of the field `entries`.
+fn read_entries(text: &str, skipped: &mut Vec<Skipped>) -> Option<Vec<Arc<Entry>>> {
+    let mut entries = Vec::new();
+    for [key, item] in parts(text, '{')?.as_chunks().0 {
+        match Entry::read_text(key, item) {
+            Ok(entry) => entries.push(Arc::new(entry)),
+            Err(reason) => skipped.push((key.to_string(), reason)),
+        }
+    }
+    Some(entries)
+}
+
+/// Keeps the first entry of each key. As a pass of its own, this needs no copies of the keys, which
+/// would leave a hole beside each entry in the heap.
+fn without_repeats(entries: Vec<Arc<Entry>>, skipped: &mut Vec<Skipped>) -> Vec<Arc<Entry>> {
+    let mut keys = HashSet::with_capacity(entries.len());
+    let mut unique = Vec::with_capacity(entries.len());
+    for entry in &entries {
+        if keys.insert(entry.key.as_str()) {
+            unique.push(Arc::clone(entry));
+        } else {
+            skipped.push((Value::from(entry.key.as_str()).to_string(), Reason::JsonDuplicate));
+        }
+    }
+    unique
 }
