@@ -145,14 +145,13 @@ fn a_flush_does_not_wait_for_a_tombstone_that_was_dropped_before_it(lineup: Line
     assert_eq!(flush(&mut net).unwrap_err(), ["c"]);
 }
 
-/// The only node that can confirm the writes of the newcomers. It is no neighbor of node 0, so
-/// most of its relays go elsewhere in a large cluster.
+/// The only node that can confirm the writes of the newcomers.
 const SENIOR: usize = 55;
 
 /// A node that has run for five minutes, and this many newcomers, as after a deployment.
 fn after_deployment(lineup: Lineup, newcomers: usize) -> Network {
     let mut net = lineup.network();
-    net.start(SENIOR, seeds([]).id("node-3a"));
+    net.start(SENIOR, seeds([]));
     net.age(5 * MINUTE);
     (0..newcomers).for_each(|node| net.start(node, seeds([SENIOR])));
     net.until(10_000, |net| net.all_alive() && net[0].is_loaded());
@@ -162,6 +161,10 @@ fn after_deployment(lineup: Lineup, newcomers: usize) -> Network {
 #[scenario]
 fn among_many_newcomers_a_flush_and_a_stop_ask_the_senior_for_confirmations(lineup: Lineup) {
     let mut net = after_deployment(lineup, lineup.in_rust(49, 13));
+    // The senior's relays and requests confirm writes too, but reach node 0 in time only by chance.
+    net.omits = Some(|message| {
+        message.address == host(SENIOR) && (is_broadcast(message) || message.data.digests.is_some())
+    });
     net.write(0, "flushed/", 60, 400);
     assert!(flush(&mut net).unwrap() < 1_500);
     assert_eq!(net[SENIOR].keys("flushed/").len(), 60);
