@@ -3,7 +3,6 @@
 import contextlib
 import errno
 import math
-import os
 import threading
 import time
 from collections import deque
@@ -18,6 +17,8 @@ from .waits import Wait, Waiters, is_gevent_hub
 WRITE_PATIENCE_SECONDS = 1.0
 # As many as a full store has by default. Beyond that, a snapshot is cheaper than the queue.
 _MAX_QUEUED_ENTRIES = 65_536
+# Keeps an error that repeats from taking all of the CPU time.
+_ERROR_PAUSE_SECONDS = 0.01
 
 
 class _Batch(NamedTuple):
@@ -96,12 +97,16 @@ class JournalQueue:
             self._warned_of = since
             self._warn_of_stall()
 
-    def serve(self, on_appended: Callable[[], None]) -> None:
-        """Appends entries until the queue is closed."""
+    def serve(self, on_appended: Callable[[], None], on_error: Callable[[], None]) -> None:
+        """Appends entries until the queue is closed. No error ends this, because writes and datagrams wait."""
         while not self._is_closed:
-            self.drain()
-            on_appended()
-            self._idle.acquire()
+            try:
+                self.drain()
+                on_appended()
+                self._idle.acquire()
+            except Exception:
+                on_error()
+                time.sleep(_ERROR_PAUSE_SECONDS)
 
     def drain(self) -> None:
         """Appends the queued entries."""
@@ -127,8 +132,9 @@ class JournalQueue:
 
         try:
             self._journal.append([entry for batch in batches for entry in batch.entries or ()])
-        except MemoryError:
-            self._journal.failure = OSError(errno.ENOMEM, os.strerror(errno.ENOMEM))
+        except Exception as why:
+            # Such as MemoryError. The next snapshot saves these entries.
+            self._journal.failure = OSError(errno.EIO, str(why) or type(why).__name__)
         if any(batch.entries is None for batch in batches):
             self._journal.failure = OSError(errno.ETIMEDOUT, "the disk is too slow")
 
