@@ -1,6 +1,7 @@
 //! Many entries arrive, change or expire at once.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 
 use serde_json::{Map, Value, json};
 
@@ -30,7 +31,15 @@ enum Carrier {
 }
 
 pub(super) fn cases() -> Vec<Case> {
-    vec![burst(), removals(), own_registrations(), clock_repair(), leases(), archive_reply()]
+    vec![
+        burst(),
+        lone_writer(),
+        removals(),
+        own_registrations(),
+        clock_repair(),
+        leases(),
+        archive_reply(),
+    ]
 }
 
 fn burst() -> Case {
@@ -57,14 +66,25 @@ fn burst() -> Case {
         expect("MGP1-SYN-003", "a SYNC response whose `more` is \"0\"")
             .that(*more == "0", more.to_string())?;
 
-        let recipient = numbered_peers(2)[1].address;
-        let mut broadcast = BTreeSet::new();
-        runner.wait_for(MANY as u64 * parameters::default("broadcastInterval"), |runner| {
-            let sent = std::mem::take(&mut runner.sent);
-            broadcast.extend(broadcast_keys(sent.iter().filter(|sent| sent.to == recipient)));
-            let expected = format!("each entry in a broadcast to {recipient}");
-            expect_each("MGP1-DIS-003", &expected, &keys, |key| broadcast.contains(key))
-        })
+        expect_broadcasts(runner, "MGP1-DIS-003", &keys)
+    })
+}
+
+fn lone_writer() -> Case {
+    let case = declare("MGP1-DIS-004/at-scale", "keeps too few writes for its first member")
+        .describe(format!(
+            "A node without seeds writes {MANY} keys. A `gossipInterval` later, another node joins \
+             it. The node must broadcast each entry, and may take a `broadcastInterval` for each."
+        ));
+    with_node(case, json!({"seeds": []}), |runner| {
+        let keys = keys("k");
+        for key in &keys {
+            runner.command("set", json!({"key": key, "value": 1}))?;
+        }
+
+        wait(runner, parameters::default("gossipInterval"))?;
+        runner.receive_now(recipient(), "GOSSIP", json!({}))?;
+        expect_broadcasts(runner, "MGP1-DIS-004", &keys)
     })
 }
 
@@ -220,7 +240,8 @@ fn archive_reply() -> Case {
     })
 }
 
-/// Completes a case whose node has joined two members, which answer probes but no SYNC requests.
+/// Completes a case whose node has two peers, which answer probes but no SYNC requests. They are
+/// its members from the start, unless `settings` has other seeds.
 fn with_node(
     case: Declaration,
     settings: Value,
@@ -290,6 +311,27 @@ fn expect_expiry(
     wait(runner, deadline - runner.now().wall)?;
     let expected = "each expired tombstone to be dropped";
     expect_entries(runner, "MGP1-STO-010", expected, keys, Value::is_null)
+}
+
+/// The peer that sends no entries, so that every broadcast has to reach it.
+fn recipient() -> SocketAddr {
+    numbered_peers(2)[1].address
+}
+
+/// Waits until the node has broadcast each key to the [`recipient`].
+fn expect_broadcasts(
+    runner: &mut TimelineRunner<'_>,
+    rule: &str,
+    keys: &[String],
+) -> Result<(), CaseError> {
+    let recipient = recipient();
+    let expected = format!("each entry in a broadcast to {recipient}");
+    let mut broadcast = BTreeSet::new();
+    runner.wait_for(MANY as u64 * parameters::default("broadcastInterval"), |runner| {
+        let sent = std::mem::take(&mut runner.sent);
+        broadcast.extend(broadcast_keys(sent.iter().filter(|sent| sent.to == recipient)));
+        expect_each(rule, &expected, keys, |key| broadcast.contains(key))
+    })
 }
 
 /// Returns the keys in the GOSSIPs that are not probes.
