@@ -140,6 +140,22 @@ def test_a_rollback_writes_the_backups_values_and_stops_at_a_refused_write(agent
     assert agent.keys() == {**ENTRIES, "newer": 1}
 
 
+def test_a_second_rollback_writes_nothing_of_the_first_backup(agent: Agent) -> None:
+    first = back_up(agent)
+    agent.start_staging()
+    agent.site.stop("staging")
+    shutil.rmtree(first)
+
+    agent.command("set", "object", "1")
+    back_up(agent)
+    agent.command("set", "object", "2")
+    agent.start_staging()
+
+    _, roll_back = recipes("Roll keys back")
+    assert agent.paste(roll_back).returncode == 0
+    assert agent.keys() == {**ENTRIES, "object": 1, "registered": 1}
+
+
 def test_the_writes_of_a_set_aside_journal_can_be_listed(agent: Agent) -> None:
     agent.site.stop("agent", signal.SIGKILL)
     # A release without journals saves a snapshot that names none.
