@@ -26,6 +26,8 @@ pub(crate) struct Journal {
     queue: Arc<Queue>,
     /// This is held during file operations.
     current: Mutex<Current>,
+    /// This is held while the unfinished file of a snapshot takes up space.
+    snapshot_space: Mutex<()>,
 }
 
 #[derive(Debug, Default)]
@@ -65,7 +67,13 @@ impl Journal {
             has_gap: !chain.is_linked,
             ..Current::default()
         });
-        Self { directory: directory.to_owned(), lock, queue: Arc::default(), current }
+        Self {
+            directory: directory.to_owned(),
+            lock,
+            queue: Arc::default(),
+            current,
+            snapshot_space: Mutex::default(),
+        }
     }
 
     fn current(&self) -> MutexGuard<'_, Current> {
@@ -74,6 +82,13 @@ impl Journal {
 
     pub(super) fn queue(&self) -> Arc<Queue> {
         Arc::clone(&self.queue)
+    }
+
+    /// Makes a failed append wait until `write` has returned. An append keeps the journal locked
+    /// while it waits, so `write` must not use the journal.
+    pub(super) fn during_snapshot<T>(&self, write: impl FnOnce() -> T) -> T {
+        let _space = self.snapshot_space.lock().unwrap_or_else(PoisonError::into_inner);
+        write()
     }
 
     /// Appends entries until the queue is closed. This has its own thread, because a write waits
@@ -103,6 +118,12 @@ impl Journal {
             lines.extend(["\n{", &entry.canonical(), "}"]);
         }
 
+        current.bytes += lines.len() as u64;
+        write_with_retry(&self.snapshot_space, lines.as_bytes(), |rest| self.write(current, rest))
+    }
+
+    /// Appends as many bytes as the disk takes, and returns their number.
+    fn write(&self, current: &mut Current, bytes: &[u8]) -> io::Result<usize> {
         let file = match &current.file {
             Some(file) => Arc::clone(file),
             None => {
@@ -117,9 +138,8 @@ impl Journal {
             current.unsynced.push(Arc::clone(&file));
         }
 
-        let written = (&*file).write_all(lines.as_bytes());
+        let written = (&*file).write(bytes);
         current.has_lines |= written.is_ok() || file.metadata().is_ok_and(|file| file.len() > 0);
-        current.bytes += lines.len() as u64;
         written
     }
 
@@ -230,5 +250,53 @@ impl Journal {
                 let _ = fs::remove_file(path_of(&self.directory, number));
             }
         }
+    }
+}
+
+/// Tries twice, because a snapshot that fills the disk frees that space once it has failed.
+fn write_with_retry(
+    snapshot_space: &Mutex<()>,
+    mut rest: &[u8],
+    mut write: impl FnMut(&[u8]) -> io::Result<usize>,
+) -> io::Result<()> {
+    // `write_all` would not tell how much it has written before a failure.
+    let mut write_rest = || {
+        while !rest.is_empty() {
+            match write(rest) {
+                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+                Ok(written) => rest = &rest[written..],
+                Err(why) if why.kind() == io::ErrorKind::Interrupted => {}
+                Err(why) => return Err(why),
+            }
+        }
+        Ok(())
+    };
+
+    write_rest().or_else(|_| {
+        let _space = snapshot_space.lock().unwrap_or_else(PoisonError::into_inner);
+        write_rest()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_append_gets_the_space_that_a_failing_snapshot_frees() {
+        let snapshot_space = Mutex::default();
+        let mut disk = Vec::new();
+
+        // The disk is full after one byte, until the append holds the lock, which excludes a snapshot.
+        let appended = write_with_retry(&snapshot_space, b"line", |rest| {
+            let may_have_snapshot = snapshot_space.try_lock().is_ok();
+            if may_have_snapshot && !disk.is_empty() {
+                return Err(io::ErrorKind::StorageFull.into());
+            }
+            disk.write(&rest[..1])
+        });
+
+        appended.unwrap();
+        assert_eq!(disk, b"line");
     }
 }

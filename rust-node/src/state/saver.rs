@@ -206,7 +206,8 @@ impl Saver {
         // The journal can have lines from before the snapshot. Replaying only some of those would
         // undo a part of the snapshot.
         self.journal.drain_and_sync().map_err(|why| self.file.access(why))?;
-        let bytes = self.file.write(&snapshot, sequel).map_err(|failed| {
+        let written = self.journal.during_snapshot(|| self.file.write(&snapshot, sequel));
+        let bytes = written.map_err(|failed| {
             self.retry_at = Instant::now() + pause_for(failed.bytes);
             failed.why
         })?;
