@@ -200,7 +200,7 @@ final class CleanStop {
         }
 
         boolean isFirst = handoff.answered(probeSent);
-        if (node.witnesses.unconfirmed(Doubt.WRITTEN).findAny().isPresent()) {
+        if (awaitsSenior()) {
             // Only an exchange with a member that can confirm the writes helps, so no other answer may displace it.
             if (!node.witnesses.canConfirmWrites(answer.address())) {
                 return;
@@ -218,6 +218,12 @@ final class CleanStop {
                 node.compareWithNext();
             }
         }
+    }
+
+    /** Returns whether this node has unconfirmed writes that only some of its live members can confirm. */
+    private boolean awaitsSenior() {
+        return node.witnesses.unconfirmed(Doubt.WRITTEN).findAny().isPresent()
+                && node.members.seniors(node.mono()).orElse(Set.of()).stream().anyMatch(node.members::isLive);
     }
 
     /** Returns whether waiting could still deliver an entry that the peers lack (MGP1-REC-002). */

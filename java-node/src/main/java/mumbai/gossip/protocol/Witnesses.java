@@ -289,8 +289,11 @@ final class Witnesses {
         }
     }
 
-    /** Returns and records the digits that a handoff's request leaves out: those with an unconfirmed local write. */
-    Set<String> leaveOut(String prefix) {
+    /**
+     * Returns and records the digits that a handoff's request leaves out: those with an unconfirmed local write, if the
+     * partner can confirm such writes.
+     */
+    Set<String> leaveOut(String partner, String prefix) {
         if (prefix.isEmpty()) {
             leftOut.clear();
         }
@@ -301,6 +304,11 @@ final class Witnesses {
                 digits.add(pending.digit(prefix.length()));
             }
         }
+        // The partner is checked last, because finding the seniors visits all members.
+        if (!digits.isEmpty() && !canConfirmWrites(partner)) {
+            digits.clear();
+        }
+
         leftOut.computeIfAbsent(prefix, _ -> new HashSet<>()).addAll(digits);
         return digits;
     }
