@@ -119,21 +119,27 @@ public class SavedStateTest {
 
     @Test
     @DisabledOnOs(OS.WINDOWS)
-    void aStalledDiskHoldsUpNeitherWritesNorPeersAndLosesNothingOnceItRecovers() throws Exception {
+    void aStalledDiskDelaysAConfirmationAndAWriteOnlyBrieflyAndLosesNothingOnceItRecovers() throws Exception {
+        warmUpFlush();
         MumbaiGossipProtocol node = node(0, saving());
         node.start();
         MumbaiGossipProtocol job = node(
                 0,
                 GossipConfig.builder().seed("127.0.0.1", node.getLocalAddress().getPort()));
         job.start();
+        assertTrue(job.awaitLoaded(PATIENCE));
 
         // Opening a named pipe for writing blocks until the pipe has a reader.
         Path journal = currentJournal(file().getParent());
         assertEquals(0, new ProcessBuilder("mkfifo", journal.toString()).start().waitFor());
         try (RecordedLog log = new RecordedLog(StateFile.class)) {
-            node.setLocalData("own", 1);
+            long stalled = System.nanoTime();
             job.setLocalData("theirs", 1);
             job.flush(PATIENCE);
+            assertTrue(System.nanoTime() - stalled >= Duration.ofMillis(100).toNanos(), "the datagram did not wait");
+            node.setLocalData("own", 1);
+            assertTrue(System.nanoTime() - stalled >= Duration.ofSeconds(1).toNanos(), "the write did not wait");
+
             while (!log.contains("is slow")) {
                 Thread.sleep(5);
             }
@@ -144,6 +150,18 @@ public class SavedStateTest {
             assertEquals(1, log.count("is slow"));
         }
         assertEquals(Set.of("own", "theirs"), Set.copyOf(savedKeys()));
+    }
+
+    /** The first flush of a JVM loads classes for so long that it could pass for a wait for the disk. */
+    private void warmUpFlush() throws Exception {
+        MumbaiGossipProtocol seed = node(0, GossipConfig.builder());
+        seed.start();
+        MumbaiGossipProtocol writer = node(
+                0,
+                GossipConfig.builder().seed("127.0.0.1", seed.getLocalAddress().getPort()));
+        writer.start();
+        writer.setLocalData("k", 1);
+        writer.flush(PATIENCE);
     }
 
     /** Returns the journal that the snapshot in a directory names. */
