@@ -138,7 +138,13 @@ pub(super) struct LostPeer {
 
 impl Outage {
     /// Follows the peers' returns. Returns whether most peers are still missing.
-    fn update(&mut self, alive: &[&Peer], now: Instant, recovery: Duration) -> bool {
+    fn update(
+        &mut self,
+        alive: &[&Peer],
+        lost: &BTreeSet<&str>,
+        now: Instant,
+        recovery: Duration,
+    ) -> bool {
         let alive_ids = ids(alive.iter().copied());
         for (id, LostPeer { returned, .. }) in &mut self.peers {
             if !alive_ids.contains(id.as_str()) {
@@ -149,11 +155,14 @@ impl Outage {
         }
         self.peers.retain(|_, peer| peer.returned.is_none_or(|since| now < since + recovery));
 
+        // A mute agent finds out peer by peer that it is not heard. A peer that still counts as lost
+        // is therefore missing even if another peer on its host seems to be alive.
         let reachable = hosts(alive.iter().copied());
-        let is_missing = |peer: &&LostPeer| {
-            peer.returned.is_none() && peer.host.is_none_or(|host| !reachable.contains(&host))
+        let is_missing = |(id, peer): &(&String, &LostPeer)| {
+            let has_reachable_host = peer.host.is_some_and(|host| reachable.contains(&host));
+            peer.returned.is_none() && (lost.contains(id.as_str()) || !has_reachable_host)
         };
-        self.peers.values().filter(is_missing).count() > alive_ids.len()
+        self.peers.iter().filter(is_missing).count() > alive_ids.len()
     }
 }
 
@@ -200,7 +209,7 @@ impl Connectivity {
             outage.peers.insert(peer.id.clone(), LostPeer { host: peer.host, returned: None });
         }
         let until = until.unwrap_or(now + timeouts.recovery);
-        let are_most_missing = outage.update(&alive, now, timeouts.recovery);
+        let are_most_missing = outage.update(&alive, &lost, now, timeouts.recovery);
 
         if are_most_missing && now < outage.deadline {
             Self::Partitioned(outage)

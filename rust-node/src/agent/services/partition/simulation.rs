@@ -71,7 +71,7 @@ fn cannot_send<const SIZE: usize>(from: SocketAddr, to: SocketAddr) -> bool {
 
 #[test]
 fn a_rack_that_cannot_send_keeps_all_instances_and_is_cut_off_until_it_heals() {
-    let mut rack = Rack::new(6, 30, 1);
+    let mut rack = Rack::new(6, 30, 2);
     rack.net.cut = cannot_send::<6>;
 
     let mut cut_off = [false; 6];
