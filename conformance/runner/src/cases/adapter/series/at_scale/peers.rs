@@ -186,20 +186,21 @@ fn prefixes() -> Case {
     })
 }
 
-/// Takes the prefixes of the node's SYNC requests, and asserts that one of them is open.
+/// Takes the prefixes of the node's SYNC requests, and asserts that one of them is open. Each prefix
+/// counts once, because a node that repeats its requests at every response would multiply them.
 fn take_requests(
     runner: &mut TimelineRunner<'_>,
     open: &BTreeSet<String>,
-) -> Result<Vec<String>, CaseError> {
+) -> Result<BTreeSet<String>, CaseError> {
     let requests = runner.sent.iter().filter(|sent| sent.kind().is_sync_request());
     let prefixes = requests.filter_map(|request| request.message["data"]["prefix"].as_str());
-    let prefixes = Vec::from_iter(prefixes.map(str::to_owned));
+    let prefixes = BTreeSet::from_iter(prefixes.map(str::to_owned));
 
     let first = open.first().map_or("", String::as_str);
     let actual = format!("none for the {} that remain, such as {first:?}", open.len());
     runner
         .expect("a request for each prefix of the exchange")
-        .that(prefixes.iter().any(|prefix| open.contains(prefix)), actual)?;
+        .that(!prefixes.is_disjoint(open), actual)?;
 
     runner.sent.clear();
     Ok(prefixes)
