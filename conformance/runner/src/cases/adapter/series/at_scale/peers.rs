@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::{MANY, MAX_MEMBERS, expect_each, wait};
 use crate::cases::adapter::shared::timelines::JOINED_AT;
@@ -38,7 +38,9 @@ fn senders() -> Case {
              same millisecond, some send another GOSSIP, and the node must not probe them again."
     ));
     case.through_adapter(Needs::Core, |adapter| {
-        run_timeline(adapter, RULE, &Map::new(), WALL, &one_peer(), |runner| {
+        // A node may forget any address to remember no more than `maxMembers` (MGP1-LIV-007).
+        let settings = config(json!({"maxMembers": MAX_MEMBERS}));
+        run_timeline(adapter, RULE, &settings, WALL, &one_peer(), |runner| {
             wait(runner, JOINED_AT)?;
             let hosts = addresses();
             let mut probed_after_gossips = |stride| {
@@ -152,8 +154,9 @@ fn prefixes() -> Case {
     /// Each of these responses closes one prefix and opens sixteen, whichever prefix the node has
     /// chosen. A fixed tree would be narrow for a node that goes depth first.
     const WIDE_RESPONSES: usize = MANY.div_ceil(DIGITS.len() - 1);
-    /// Ten of these are enough for a node that sends one request per tick (MGP1-SYN-006).
-    const SYNC_INTERVAL: u64 = 40_000;
+    /// Ten of these are enough for a node that sends one request per `gossipInterval`, which must
+    /// otherwise give up the exchange (MGP1-SYN-006).
+    const SYNC_INTERVAL: u64 = 120_000;
 
     let case = declare("MGP1-SYN-005/at-scale", "has room for too few prefixes to request")
         .describe(format!(
