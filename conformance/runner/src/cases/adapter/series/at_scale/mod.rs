@@ -3,6 +3,22 @@
 //! Each case fails only what violates a MUST, so a node may work in batches as long as it meets the
 //! deadlines. The large sequences cannot afford these sizes, because the model reads the node's
 //! whole state after every request.
+//!
+//! | Case | What it fills |
+//! |---|---|
+//! | MGP1-DIS-003 | The entries of one message, the broadcast queue, and one digit of a response |
+//! | MGP1-DIS-004 | The broadcast queue of a node without members |
+//! | MGP1-DIS-005 | Open probes, and the times of the last probes |
+//! | MGP1-LIV-015 | Candidates, members, the heartbeats of one message, and the recipients of a leave |
+//! | MGP1-STO-010 | Values, tombstones, and the evictions and expiries of one tick |
+//! | MGP1-STO-017 | Registrations of this run and the previous run, and the renewals of one tick |
+//! | MGP1-SYN-005 | Waiting prefixes |
+//! | MGP1-REC-007 | The clock repairs of one exchange |
+//! | MGP1-LEA-005 | Running leases |
+//! | MGP1-ARC-002 | The tombstones of one reply from the archive |
+//!
+//! A limit on recent entries, entries per broadcast or open SYNC requests only delays work.
+//! `untestable.toml` names what is too expensive to fill.
 
 mod entries;
 mod peers;
