@@ -108,6 +108,11 @@ impl Archive {
         self.required.insert(tombstone.key.to_string(), tombstone.clone());
     }
 
+    /// Notes that the store can have had an entry for a key.
+    pub fn allow_forgetting(&mut self, key: &str) {
+        FORGET_ARCHIVED.allows(&mut self.required).remove(key);
+    }
+
     /// Follows the changes of a step, before the store adopts the node's `actual` entries.
     pub fn note_store(&mut self, me: &Me, store: &Store, mine: &Registrations, actual: &Entries) {
         if !store.has_changed() && !store.was_maintained() {
@@ -122,7 +127,7 @@ impl Archive {
             }
         }
         for entry in held() {
-            FORGET_ARCHIVED.allows(&mut self.required).remove(&*entry.key);
+            self.allow_forgetting(&entry.key);
         }
 
         for entry in store.before().values().chain(store.entries().values()) {

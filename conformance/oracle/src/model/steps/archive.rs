@@ -54,10 +54,12 @@ fn valid_entry(node: &mut Node, ledger: &Ledger, entry: &Stored, actual: &Entrie
     let archived = node.archive.possible(&node.me, &node.store, key).filter(beats);
     let winners = Vec::from_iter(archived.chain(evicted).cloned());
 
-    if let Some(tombstone) = node.archive.required(&node.me, &node.store, key).filter(beats)
-        && !IGNORE_MISDATED
-            .allows(tombstone.time() > node.me.wall() + node.me.config().clock_warning)
-    {
+    let may_be_ignored = |tombstone: &&Stored| {
+        IGNORE_MISDATED.allows(tombstone.time() > node.me.wall() + node.me.config().clock_warning)
+    };
+    let required = node.archive.required(&node.me, &node.store, key).filter(beats);
+    let required = required.filter(|tombstone| !may_be_ignored(tombstone)).cloned();
+    if let Some(tombstone) = &required {
         archive::outdated(ledger, entry, tombstone, actual)?;
         node.archive.require_reply(tombstone.clone());
     }
@@ -82,6 +84,9 @@ fn valid_entry(node: &mut Node, ledger: &Ledger, entry: &Stored, actual: &Entrie
     if node.store.may_evict(&node.me, entry, actual) {
         node.counters.allow("entry.capacity", 1);
         node.gossip.allow_new_entry(&node.me, entry);
+        if required.is_none() {
+            node.archive.allow_forgetting(key);
+        }
     }
     if held != Some(entry) {
         ARCHIVE_WITHOUT_PROFILE.allows(&mut node.store).note_outdated(entry);
