@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from support import LANGUAGES, NODE, ROOT, SUITE, run, wait_until
+from support import LANGUAGES, NODE, SUITE, run, wait_until
 from support.readme_project import PAGE, SHARED_TARGET, write_project
 from support.releases import CHECKOUT, PREVIOUS
 
@@ -52,19 +52,11 @@ def test_the_implementation_file_of_the_tutorial_passes_smoke(tmp_path):
     run(SUITE, "smoke", "--impl", "my-node.toml", cwd=tmp_path)
 
 
-def test_the_adapter_of_the_tutorial_passes_smoke_once_it_can_decode(tmp_path):
-    """The tutorial leaves `decode` to the reader, so this adapter passes it on to the Python node's adapter."""
-    tutorial = PREVIOUS.code_blocks("docs/adapter.md", "python")[0]
-    decoder = f"""import subprocess
-decoder = subprocess.Popen({[sys.executable, str(ROOT / "python-node/adapter.py")]}, stdin=-1, stdout=-1, text=True)
-"""
-    decode = """    elif request["op"] == "decode":
-        print(json.dumps(request), file=decoder.stdin, flush=True)
-        answer = json.loads(decoder.stdout.readline())
-    else:
-"""
-    (tmp_path / "my-adapter.py").write_text(decoder + tutorial.replace("    else:\n", decode))
-    run(SUITE, "smoke", "--adapter", f"{sys.executable} my-adapter.py", cwd=tmp_path)
+def test_the_adapter_of_the_tutorial_passes_the_cases_of_a_decoder(tmp_path):
+    """The tutorial's adapter calls the command `decode` of the reader's node."""
+    (tmp_path / "my-node").symlink_to(NODE)
+    (tmp_path / "decoder.py").write_text(PREVIOUS.code_blocks("docs/adapter.md", "python")[0])
+    run(SUITE, "run", "--adapter", f"{sys.executable} decoder.py", "--case", "MGP1-FRM-*", cwd=tmp_path)
 
 
 @pytest.mark.parametrize("name", ["nginx.conf", "haproxy.cfg", "prometheus.json"])

@@ -48,15 +48,23 @@ def test_the_commands_of_a_node_keep_their_flags(language):
         assert not unannounced(missing(previous, current)), command
 
 
-def test_the_commands_of_the_suite_keep_their_options():
-    sections = re.findall(r"^## (.+)\n((?:(?!## ).*\n)+)", PREVIOUS.read("docs/suite-commands.md"), re.MULTILINE)
-    options = {title: re.findall(r"^\| `(?:-\w, )?(--[\w-]+)", text, re.MULTILINE) for title, text in sections}
-    assert "--json" in [option for listed in options.values() for option in listed]
+def suite_options_in_manual(version):
+    """Returns the options that the manual's examples pass to each command of the suite."""
+    manual = "".join(page.read_text() for page in version.source.glob("docs/*.md")).replace("\\\n", " ")
+    options = {}
+    for command, rest in re.findall(r"mumbai-conformance ([a-z]+(?: [a-z-]+(?= --))?) ([^\n`|&]*)", manual):
+        # Quoted words, and those after `--`, belong to the node's command.
+        own = re.sub(r"'[^']*'|\"[^\"]*\"", "", rest).split(" -- ")[0]
+        options.setdefault(command, set()).update(re.findall(r"(?<!\S)--[a-z][\w-]*", own))
+    return {command: used for command, used in options.items() if used}
 
-    for title, previous in options.items():
-        # The other sections list shared options, all of which `run` takes.
-        command = title.strip("`").split() if title.startswith("`") else ["run"]
-        assert not unannounced(set(previous) - set(flags(SUITE, *command))), title
+
+def test_the_commands_of_the_suite_keep_their_options():
+    options = suite_options_in_manual(PREVIOUS)
+    assert "--json" in options["run"]
+
+    for command, previous in options.items():
+        assert not unannounced(missing(previous, flags(SUITE, *command.split()))), command
 
 
 def routes(version):

@@ -86,24 +86,15 @@ def test_a_node_continues_from_a_killed_node_of_another_language(writer, reader,
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
-def test_a_rollback_and_another_upgrade_lose_nothing(language, peers, tmp_path):
+def test_a_rollback_and_another_upgrade_lose_nothing_after_kills(language, peers, tmp_path):
     settings = Settings(state_dir=tmp_path)
     node = peers.start(language, CHECKOUT, "a", settings)
     values = write_and_delete(node)
-    node.leave()
     node.close()
-    assert not any(journal.read_bytes() for journal in tmp_path.glob("journal.*"))
-
-    # A later run that is killed leaves such a journal, which the previous release neither reads nor
-    # deletes.
-    state = json.loads((tmp_path / "state.json").read_text())
-    stale = {"kept": state["entries"]["kept"] | {"value": "stale"}}
-    (tmp_path / f"journal.{state['journal']}").write_text("\n" + json.dumps(stale))
 
     previous = peers.start(language, PREVIOUS, "a", settings)
     assert previous.entries() == values
     previous.set("kept", "rolled back")
-    previous.leave()
     previous.close()
 
     assert peers.start(language, CHECKOUT, "a", settings).entries() == {"kept": "rolled back"}
