@@ -128,3 +128,28 @@ fn a_newcomer_cannot_tell_a_crash_of_the_old_nodes_from_a_partition(lineup: Line
     });
     assert_eq!((stops.lost, stops.false_alarms), (0, stops.count));
 }
+
+#[scenario]
+fn a_job_whose_agent_has_crashed_hands_its_store_to_another_job(lineup: Lineup) {
+    let mut net = lineup.cluster_with(1, with("syncInterval", 100_000));
+    net.age(10 * MINUTE);
+    net.join(JOB);
+    net.join(JOB + 1);
+    net.until(10_000, |net| net.all_alive() && net.nodes().all(Node::is_loaded));
+
+    // The probes of a stop can carry only half as many entries, so the jobs must sync.
+    let count = 2_500;
+    net.cut = |_, to| to == host(JOB + 1);
+    net.write(0, "k", count, 8);
+    net.run(2_500);
+    net.kill(0);
+    net.cut = |_, _| false;
+    net.until(10_000, |net| net[JOB].state_of(0) == Some(State::Dead));
+    assert!(!net.has_converged());
+
+    // The other job can never confirm this write.
+    net.set(JOB, "result", 1);
+    net.begin_stop(JOB, None);
+    net.until(21_000, |net| net[JOB].has_left());
+    assert_eq!(net[JOB + 1].keys("k").len(), count);
+}
