@@ -62,6 +62,10 @@ fn a_cluster_that_writes_until_it_stops_fails_only_for_real_losses(lineup: Lineu
     for (order, stop) in ORDERS {
         let stops = play(lineup, &format!("cluster writes each second, stops {order}"), |world| {
             let nodes = busy_cluster(world);
+            // If a peer's leave message overtook its relay, the writer could not know about that copy.
+            let latency = world.net.pick(&[2, 5, 10]);
+            world.net.latency = latency..=latency;
+
             world.steady_writers = nodes.clone().collect();
             world.wait_within(1_000..=2_000);
             stop(world, nodes)
