@@ -6,7 +6,9 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.FileInputStream;
 import java.io.IOException;
+import java.io.RandomAccessFile;
 import java.nio.channels.FileChannel;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
@@ -26,6 +28,7 @@ import mumbai.gossip.wire.RefusedException;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -62,8 +65,12 @@ class JournalTest {
         file.appendQueued();
     }
 
+    private static Entry entry(String key, String value) throws RefusedException {
+        return Entry.of(key, new StringNode(value), 6, "a", /* deleted= */ false, /* registered= */ false);
+    }
+
     private void enqueue(String key, String value) throws RefusedException {
-        Entry entry = Entry.of(key, new StringNode(value), 6, "a", /* deleted= */ false, /* registered= */ false);
+        Entry entry = entry(key, value);
         store.put(key, entry);
         file.queue().add(List.of(entry));
     }
@@ -272,6 +279,44 @@ class JournalTest {
         file.saveIfDue(source);
         assertTrue(Files.readString(folder.resolve("state.json")).contains("late"));
         assertTrue(Files.exists(folder.resolve("lock")));
+    }
+
+    @Test
+    @Timeout(60)
+    void anAppendGetsTheSpaceThatAFailingSnapshotFrees() throws Exception {
+        // A named pipe stands in for the disk, and refuses a write while it has no reader.
+        Path pipe = journal(8);
+        assertEquals(0, new ProcessBuilder("mkfifo", pipe.toString()).start().waitFor());
+        file.close();
+        JournalQueue queue = new JournalQueue();
+
+        try (DirectoryLock lock = new DirectoryLock(folder, () -> false);
+                Journal journal = new Journal(folder, lock, queue)) {
+            journal.continueAt(8);
+            try (var _ = new RandomAccessFile(pipe.toFile(), "rw")) {
+                queue.add(List.of(entry("first", "1")));
+                journal.appendQueued();
+            }
+
+            queue.add(List.of(entry("second", "2")));
+            Thread appender = new Thread(journal::appendQueued);
+            FileInputStream reader;
+            synchronized (journal.snapshotSpace) {
+                appender.start();
+                while (appender.isAlive() && appender.getState() != Thread.State.BLOCKED) {
+                    Thread.sleep(1);
+                }
+                assertTrue(appender.isAlive(), "the append has given up");
+                reader = new FileInputStream(pipe.toFile());
+            }
+
+            try (reader) {
+                appender.join();
+                byte[] lines = new byte[reader.available()];
+                reader.readNBytes(lines, 0, lines.length);
+                assertTrue(new String(lines, StandardCharsets.UTF_8).endsWith(line("second", "2", 6)));
+            }
+        }
     }
 
     @Test
