@@ -205,8 +205,6 @@ pub(crate) fn create_directories(directory: &Path) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use std::assert_matches;
-
     use super::*;
 
     fn acquire(directory: &Path) -> Result<StateLock, TryLockError> {
@@ -226,7 +224,10 @@ mod tests {
     #[cfg(all(target_os = "linux", feature = "node-cli"))]
     #[test]
     fn the_lock_excludes_that_of_a_java_node_in_both_orders() {
+        use std::assert_matches;
+
         use rustix::fs::{FlockOperation, fcntl_lock};
+
         let directory = tempfile::tempdir().unwrap();
         let lock_as_java = || {
             let file = File::create(directory.path().join("lock")).unwrap();
