@@ -288,6 +288,9 @@ def measure(name: str, measured: list[Kind], options: Namespace) -> list[str]:
     settings = ", ".join(f"{flag(option)} {getattr(options, option):,}" for option in figure.options)
     settings += (", encrypted" if options.encrypt else "") + (f", peers {options.peers}" if options.peers else "")
     settings += f", rmem_max {options.rmem_max or receive_buffers.host_limit():,}"
+    for variable, value in os.environ.items():
+        if variable.startswith("BENCHMARK_") and variable != INSIDE:
+            settings += f", {variable}={value}"
     print(f"\n{figure.measure.__doc__} ({settings}):\n")
     if isinstance(figure, Series):
         return figure.measure(measured, options)
