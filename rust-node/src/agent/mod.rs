@@ -1,7 +1,7 @@
 //! The agent: service discovery for applications that do not embed a node.
 //!
-//! It adds HTTP and DNS [`servers`] to the `run` of [`cli`], which answer from the catalog in
-//! [`services`]. The [`commands`], such as `register` and `follow`, reach an agent through [`client`].
+//! It adds HTTP and DNS `servers` to the `run` of [`cli`]. They answer from the catalog in
+//! `services`. The `commands`, such as `register` and `follow`, reach an agent through `client`.
 //!
 //! The agent uses the library through its public paths, as any application would. The exceptions are
 //! atomic steps on the node's task, and the hidden items of `mumbai-gossip-proto`.

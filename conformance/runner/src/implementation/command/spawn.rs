@@ -2,7 +2,7 @@
 //!
 //! A new process holds a copy of every open socket of the suite until it calls `exec`. A socket
 //! that the suite closes in the meantime therefore keeps its port, for longer on a busy machine.
-//! Code that needs a port to be free again opens and closes its socket in [`while_paused`].
+//! Code that needs a port to be free again opens and closes its socket in `while_paused`.
 
 use std::io;
 use std::process::{Child, Command, Output, Stdio};
