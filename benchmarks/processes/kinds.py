@@ -53,7 +53,8 @@ TUNED_FOR_RATE = f"BROADCAST_INTERVAL=10 {TUNED} RETRANSMIT=2 HANDOFF=65536"
 # memberlist sends one packet per peer and round, so only large packets let it reach a high rate.
 KINDS["memberlist-60kB"] = Recipe("memberlist", "memberlist, 60 kB", f"{TUNED_FOR_RATE} PACKET_SIZE=60000")
 # Among ten nodes, RETRANSMIT=3 means six transmissions. With four, a node would miss (5/9)^9 = 0.5% of the writes.
-TUNED_FOR_TEN = "BROADCAST_INTERVAL=10 GOSSIP_NODES=6 COMPRESS=0 RETRANSMIT=3 HANDOFF=65536 PACKET_SIZE=60000"
+# Ten nodes exhaust two cores, so rounds of 20 ms sustain a higher rate than rounds of 10 ms.
+TUNED_FOR_TEN = "BROADCAST_INTERVAL=20 GOSSIP_NODES=6 COMPRESS=0 RETRANSMIT=3 HANDOFF=65536 PACKET_SIZE=60000"
 KINDS["memberlist-60kB-ten"] = Recipe("memberlist", "memberlist, 60 kB, for ten", TUNED_FOR_TEN)
 # Each round copies the store, so a store of 30,000 keys needs a longer interval.
 KINDS["chitchat-70ms"] = Recipe("chitchat", "chitchat, 70 ms", "BROADCAST_INTERVAL=70")
