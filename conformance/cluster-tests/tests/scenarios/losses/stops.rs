@@ -62,7 +62,7 @@ fn a_cluster_that_writes_until_it_stops_fails_only_for_real_losses(lineup: Lineu
     for (order, stop) in ORDERS {
         let stops = play(lineup, &format!("cluster writes each second, stops {order}"), |world| {
             let nodes = busy_cluster(world);
-            // If a peer's leave message overtook its relay, the writer could not know about that copy.
+            // A leave message that overtook a relay would hide that peer's copy from the writer.
             let latency = world.net.pick(&[2, 5, 10]);
             world.net.latency = latency..=latency;
 
