@@ -63,6 +63,16 @@ def check_filters(page, checks, label):
     page.click("#clear")
 
 
+def check_profiles(page, checks, label):
+    """A count of requirements belongs to one profile, and no route has the name of a profile."""
+    counted = page.locator(".profiles tr", has_text="requirements checked").locator("th").all_inner_texts()
+    checks.that(all("," not in names for names in counted), f"{label}: profiles share no count: {counted}")
+
+    routes = set(page.locator("#through option").all_inner_texts())
+    profiles = set(page.locator("#profile option").all_inner_texts())
+    checks.that(routes.isdisjoint(profiles), f"{label}: routes and profiles differ: {routes & profiles}")
+
+
 def check_case(page, checks, label):
     """A case that passed opens by the keyboard, and shows what was exchanged."""
     page.click("#verdicts .chip[data-verdict=pass]")
@@ -162,6 +172,7 @@ def test_the_report_can_be_read_filtered_and_opened(browser, screenshots, name, 
         if screenshots:
             page.screenshot(path=screenshots / f"{label}-top.png")
         check_theme(page, checks, label)
+        check_profiles(page, checks, label)
         check_filters(page, checks, label)
         check_case(page, checks, label)
         check_looks(page, checks, f"{label}, a case open")

@@ -57,7 +57,7 @@ pub(super) fn of(results: &Results, about: &About, cases: &[Case]) -> (Value, St
         exchanges.add(index, &kept, left_out);
         outcomes.push(json!([
             implementation_index(&outcome.implementation),
-            outcome.needs.name(),
+            outcome.needs.route(),
             case,
             outcome.status(),
             milliseconds(outcome.took),

@@ -144,10 +144,10 @@
   }
   function card(implementation, index) {
     const standing = data.standings[index];
-    // Profiles with the same verdict and the same explanation share a row.
+    // Only profiles without an explanation share a row, because a count of requirements applies to one profile.
     const profiles = [];
     for (const [profile, verdict, detail] of standing.profiles) {
-      const same = profiles.find(row => row.verdict === verdict && row.detail === detail);
+      const same = !detail && profiles.find(row => row.verdict === verdict && !row.detail);
       if (same) same.profile += `, ${profile}`;
       else profiles.push({ profile, verdict, detail });
     }
@@ -535,7 +535,7 @@
       $(id).addEventListener('change', () => { state[id] = $(id).value; state.open = ''; update(); });
     };
     options('impl', 'all', ran.map(name => [name, name]));
-    options('through', 'all ways', ['codec', 'core', 'cluster', 'wire'].map(way => [way, way]));
+    options('through', 'all ways', [...new Set(outcomes.map(outcome => outcome.through))].map(way => [way, way]));
     options('profile', 'all', [...new Set(requirements.map(requirement => requirement.profile))].map(name => [name, name]));
     options('group', 'all', data.groups.map(([code, name]) => [code, name]));
     const counts = tally(outcomes);
