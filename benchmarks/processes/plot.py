@@ -32,9 +32,11 @@ class Point(NamedTuple):
 
 
 def label(axes: Axes, points: list[Point]) -> None:
-    """Puts each label in the first place where it covers no marker and no earlier label."""
+    """Puts each label in the first place where it covers no marker, line or earlier label."""
     centers = axes.transData.transform([(point.lag, point.cpu) for point in points])
     taken = [Bbox([center - MARKER_SIZE / 2, center + MARKER_SIZE / 2]) for center in centers]
+    joined = [line for line in axes.lines if line.get_linestyle() != "None"]
+    lines = [axes.transData.transform_path(line.get_path()) for line in joined]
 
     for point in points:
         text = point.kind.label
@@ -47,9 +49,11 @@ def label(axes: Axes, points: list[Point]) -> None:
 
         for offset, alignment in PLACES:
             annotation.set(position=offset, horizontalalignment=alignment)
-            if not annotation.get_window_extent().count_overlaps(taken):
+            box = annotation.get_window_extent()
+            is_crossed = any(line.intersects_bbox(box, filled=False) for line in lines)
+            if not is_crossed and not box.count_overlaps(taken):
                 break
-        taken.append(annotation.get_window_extent())
+        taken.append(box)
 
 
 def draw(points: list[Point], title: str, path: Path) -> None:
