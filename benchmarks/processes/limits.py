@@ -1,6 +1,6 @@
 """Measures the peak memory of a node that holds as much as the default limits allow, including a full archive.
 
-    python3 benchmarks/processes/limits.py target/release/mumbai-gossip
+    python3 benchmarks/processes/limits.py target/debug/mumbai-gossip
 
 The arguments are the node's command without `run`. The node loads its state file, takes one write, and stops.
 """
