@@ -187,6 +187,8 @@ async fn an_agent_that_restarts_during_a_partition_keeps_serving_what_its_partne
 
     drop(peers);
     until_hidden(&agent).await;
+    // The keys vanish up to one update before the agent notes the partition for its peers.
+    assert!(agent.get("/metrics").contains("_partitioned 1\n"));
 
     drop(first_run);
     let _second_run = partner.start(&flags);
