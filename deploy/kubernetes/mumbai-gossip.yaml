@@ -19,7 +19,7 @@ spec:
       containers:
         - name: mumbai-gossip
           # Build it with deploy/Containerfile, push it to your own registry, and put its name here.
-          image: registry.example.org/mumbai-gossip:0.4.0
+          image: registry.example.org/mumbai-gossip:0.5.0
           args:
             - run
             - --host=$(POD_IP)
