@@ -1,5 +1,7 @@
 """Which entries readers see, and the events that tell them about changes."""
 
+from collections.abc import Iterable
+
 from .._time import Wall
 from .._wire.entry import Entry
 from ..events import EntryChanged, Report
@@ -55,6 +57,11 @@ class VisibleEntries:
                 if was_shown != is_shown:
                     self.hidden_registrations += 1 if was_shown else -1
                     self._report_change(entry if was_shown else None, entry if is_shown else None)
+
+    def report_again(self, entries: Iterable[Entry]) -> None:
+        """Reports the visible ones among these entries as if they were new."""
+        for entry in filter(self.includes, entries):
+            self._report_change(None, entry)
 
     def _report_change(self, before: Entry | None, after: Entry | None) -> None:
         """Reports a new value. Renewing a registration keeps its value, so it causes no event."""

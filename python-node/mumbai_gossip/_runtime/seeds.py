@@ -26,6 +26,10 @@ class Seeds:
         """Adds a host, which the next `look_up` includes."""
         self._found.setdefault((host, port))
 
+    def unresolved(self) -> list[str]:
+        """Returns the seeds for which no lookup has succeeded."""
+        return [f"{host}:{port}" for (host, port), found in list(self._found.items()) if found is None]
+
     def look_up(self) -> Iterator[tuple[list[str], bool]]:
         """Resolves one host after another. After each, yields all known addresses, and whether they are complete.
 
