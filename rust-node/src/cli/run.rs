@@ -204,7 +204,7 @@ pub(super) fn write_error(error: WriteError) -> CliError {
     match error.kind {
         // A later start can succeed if keys are deleted, or the clock is set, in the meantime.
         NodeError::Stopped
-        | NodeError::NotLoaded
+        | NodeError::NotLoaded { .. }
         | NodeError::Refused(Reason::EntryCapacity | Reason::EntryFuture | Reason::EntryExpired) => {
             CliError::failure(line)
         }

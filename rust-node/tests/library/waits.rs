@@ -46,12 +46,16 @@ async fn a_waiting_read_gets_its_key_at_once_and_a_cancelled_deletion_does_nothi
 
 #[tokio::test]
 async fn a_node_that_never_loads_fails_only_the_calls_that_depend_on_a_missing_key() {
-    let (node, _seed) = start_with_silent_seed().await;
+    let (node, silent) = start_with_silent_seed().await;
+    let seed = silent.local_addr().unwrap();
     let calls = async { tokio::join!(node.get("k"), node.entries(""), node.delete("k")) };
     let (value, entries, deletion) = soon(calls).await;
-    assert_eq!(value, Err(NodeError::NotLoaded));
-    assert_eq!(entries, Err(NodeError::NotLoaded));
-    assert_eq!(deletion, Err(NodeError::NotLoaded));
+    for error in [value.unwrap_err(), entries.unwrap_err(), deletion.unwrap_err()] {
+        assert!(matches!(error, NodeError::NotLoaded { .. }));
+        // A `main` that returns the error prints it like this.
+        let printed = format!("{error:?}");
+        assert!(printed.contains(&format!("waits for its seeds ({seed})")), "{printed}");
+    }
 
     node.try_set("k", json!(1)).await.unwrap();
     assert_eq!(node.get("k").await, Ok(Some(json!(1))));

@@ -112,7 +112,7 @@ async fn follow_workers(node: &Node, shared: &Shared) -> Result<(), Box<dyn Erro
         shared.workers.lock().unwrap_or_else(PoisonError::into_inner).clear();
         let workers = match node.entries("worker/").await {
             // No seed has answered yet. The changes bring the workers once one does.
-            Err(NodeError::NotLoaded) => BTreeMap::new(),
+            Err(NodeError::NotLoaded { .. }) => BTreeMap::new(),
             workers => workers?,
         };
         for (key, value) in workers {

@@ -114,7 +114,7 @@ fn outcome(result: Result<Value, NodeError>) -> Outcome {
     match result {
         Ok(result) => Outcome::Returned(result),
         Err(NodeError::Stopped) => Outcome::Stopped,
-        Err(why @ NodeError::NotLoaded) => Outcome::Threw(why.to_string()),
+        Err(why @ NodeError::NotLoaded { .. }) => Outcome::Threw(why.to_string()),
         Err(NodeError::Refused(reason)) => Outcome::Refused(reason.code().to_owned()),
     }
 }
