@@ -42,6 +42,11 @@ def is_stranded(node: State) -> bool:
     return not node.has_store and not any(offers_store(node, member) for member in node.members.live())
 
 
+def may_be_new_cluster(node: State) -> bool:
+    """Returns whether this node and a live member both lack the store, so that silent seeds must be found soon."""
+    return not node.has_store and any(node.members.awaited_by(member) for member in node.members.live())
+
+
 def _is_looking(node: State) -> bool:
     """Returns whether it is too early for a loading node to found the cluster."""
     return isinstance(node.bootstrap, Loading) and node.now.mono < node.bootstrap.founds_after

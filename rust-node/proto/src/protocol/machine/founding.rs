@@ -70,6 +70,13 @@ impl Machine {
         !self.bootstrap.has_store() && !self.members.live().iter().any(offers_store)
     }
 
+    /// Whether this node and a live member both lack the store, so that silent seeds must be found
+    /// soon.
+    pub(super) fn may_be_new_cluster(&self) -> bool {
+        let is_loading = |member: &SocketAddr| self.members.awaited_by(*member).is_some();
+        !self.bootstrap.has_store() && self.members.live().iter().any(is_loading)
+    }
+
     /// Whether it is too early for a loading node to found the cluster.
     fn is_looking(&self) -> bool {
         self.bootstrap.is_looking(self.now.mono)
