@@ -82,7 +82,8 @@ final class Outbox {
                 body,
                 run,
                 type == Message.Type.PONG ? lease.getAsLong() : 0,
-                writerLeases);
+                writerLeases,
+                /* loading= */ null);
 
         long threshold = config.get(Parameter.COMPRESSION_THRESHOLD);
         return config.keyring() == null
