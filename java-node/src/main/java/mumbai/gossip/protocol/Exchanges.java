@@ -27,13 +27,20 @@ final class Exchanges {
     void tick() {
         Mono now = node.mono();
         updateClockRepair(now);
-
-        if (!(node.bootstrap instanceof Bootstrap.Loading loading)) {
-            node.awaitBetterDonor();
-            node.sync.tick(Partner.PREFERRED_OR_RANDOM, now);
-        } else if (now.hasReached(loading.seedsUntil()) || !node.probes.isSeedMissing()) {
-            node.sync.tick(Partner.OLDEST, now);
+        if (!node.sync.isRunning() && waitsForSeeds()) {
+            return;
         }
+
+        node.founding.noteMutePartner();
+        boolean hasNothingToLoad = node.isSynchronized() && (node.hasStore() || node.founding.isStranded());
+        node.sync.tick(hasNothingToLoad ? Partner.PREFERRED_OR_RANDOM : Partner.OLDEST, now);
+    }
+
+    /** Returns whether the first exchange still waits for seeds that have not answered. */
+    private boolean waitsForSeeds() {
+        return node.bootstrap instanceof Bootstrap.Loading loading
+                && node.mono().isBefore(loading.seedsUntil())
+                && node.probes.isSeedMissing();
     }
 
     /** Ends the wait for missed deletions once no restored entry is in doubt, or peers have stopped asking. */
@@ -47,7 +54,7 @@ final class Exchanges {
         long orphans = node.witnesses.unconfirmed(Doubt.ORPHANED, Doubt.MISSING).count();
         boolean hasProgressed = orphans < absence.orphans();
         if (hasProgressed) {
-            node.onLoadProgress();
+            node.loadProgressed();
         }
 
         Mono lastProgress = hasProgressed || !node.isSynchronized() ? now : absence.lastProgress();
@@ -87,15 +94,30 @@ final class Exchanges {
     }
 
     /**
-     * Until the node is ready, abandons an exchange whose partner has restarted. The new run may be
-     * empty, and would then complete the exchange at once. Its responses count only after its answer,
-     * because it is unverified until then.
+     * Makes sure that a loading node's partner has the store from the first request on, if any member has it. Call this
+     * before the answer is applied.
+     *
+     * <p>A partner's new run may be empty, and would then complete the exchange at once. Its responses count only after
+     * its answer, because it is unverified until then.
      */
-    void abandonIfRestarted(Message answer) {
-        boolean isLoadingFromSender =
-                node.sync.isPartner(answer.address()) && !(node.bootstrap instanceof Bootstrap.Ready);
-        if (isLoadingFromSender && node.members.hasRestarted(answer)) {
-            node.sync.avoid(answer.address());
+    void reviewPartner(Message answer) {
+        if (node.hasStore()) {
+            return;
+        }
+
+        String sender = answer.address();
+        boolean hasRestarted = node.members.hasRestarted(answer);
+        if (hasRestarted || node.members.state(sender) != State.ALIVE) {
+            node.founding.unmute(sender);
+        }
+
+        String partner = node.sync.partner();
+        boolean needsPartner = partner == null ? node.isSynchronized() : !node.founding.offersStore(partner);
+        boolean offersStore = answer.loading() == null && !node.founding.isMute(sender);
+        if (sender.equals(partner) && hasRestarted) {
+            node.sync.avoid(sender);
+            node.sync.restart(node.mono());
+        } else if (needsPartner && offersStore) {
             node.sync.restart(node.mono());
         }
     }
@@ -107,8 +129,13 @@ final class Exchanges {
             return;
         }
 
+        node.founding.unmute(message.address());
         if (hasChanges) {
             node.reachability.progressed(node.mono());
+        }
+        // A stranded node's members could otherwise keep reads waiting forever, just by writing.
+        if (hasChanges && !node.founding.isStranded()) {
+            node.loadProgressed();
         }
 
         boolean skippedFuture = skipped.stream().anyMatch(skip -> skip.reason() == Reason.ENTRY_FUTURE);
@@ -146,8 +173,11 @@ final class Exchanges {
         } else {
             node.setSynchronized();
             node.sync.resumeQueue(node.mono());
-            node.loadedFrom(response.address());
-            node.awaitBetterDonor();
+
+            String partner = response.address();
+            if (node.founding.offersStore(partner) || partner.equals(node.founding.coFounder())) {
+                node.setHasStore();
+            }
         }
 
         boolean isPartnerAhead = Wall.timestamp(response).isAfter(node.horizon());

@@ -17,7 +17,7 @@ enum Origin {
             return DIRECT;
         }
         boolean isProven = message.type() == Message.Type.PONG
-                ? probes.isOpen(message.body().pingId(), message.address())
+                ? message.address().equals(probes.target(message.body().pingId()))
                 : members.hasRun(message.address(), message.run());
         return isProven ? TRANSLATED : UNPROVEN;
     }

@@ -10,6 +10,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.function.Function;
 import java.util.function.LongSupplier;
+import java.util.function.Supplier;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Effects.Outbound;
 import mumbai.gossip.wire.Codec;
@@ -27,6 +28,8 @@ final class Outbox {
     private final LongSupplier lease;
     /** Gives the {@code leases} field for a message with these entries. */
     private final Function<List<Entry>, Map<String, Message.Lease>> leases;
+    /** Gives the {@code loading} field of this node's answers. */
+    private final Supplier<@Nullable String> loading;
 
     private final DatagramFill heartbeatsFit = new DatagramFill();
     private final DatagramFill entriesFit = new DatagramFill();
@@ -40,12 +43,14 @@ final class Outbox {
             Wall updated,
             String run,
             LongSupplier lease,
-            Function<List<Entry>, Map<String, Message.Lease>> leases) {
+            Function<List<Entry>, Map<String, Message.Lease>> leases,
+            Supplier<@Nullable String> loading) {
         this.config = config;
         this.updated = updated;
         this.run = run;
         this.lease = lease;
         this.leases = leases;
+        this.loading = loading;
     }
 
     /** Sets the timestamp of the next messages. */
@@ -83,7 +88,7 @@ final class Outbox {
                 run,
                 type == Message.Type.PONG ? lease.getAsLong() : 0,
                 writerLeases,
-                /* loading= */ null);
+                type == Message.Type.PONG ? loading.get() : null);
 
         long threshold = config.get(Parameter.COMPRESSION_THRESHOLD);
         return config.keyring() == null

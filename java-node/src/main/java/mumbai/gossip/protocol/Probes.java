@@ -1,10 +1,12 @@
 package mumbai.gossip.protocol;
 
+import java.util.Collections;
 import java.util.Iterator;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 import java.util.function.Predicate;
@@ -79,6 +81,11 @@ final class Probes {
         }
     }
 
+    /** Returns the seeds other than this node. */
+    Set<String> seeds() {
+        return Collections.unmodifiableSet(seeds.keySet());
+    }
+
     /** Returns whether any seed is not a live member. */
     boolean isSeedMissing() {
         return seeds.keySet().stream().anyMatch(seed -> !members.isLive(seed));
@@ -90,10 +97,11 @@ final class Probes {
         }
     }
 
-    /** Returns whether an address was probed with this ping id. */
-    boolean isOpen(String pingId, String address) {
+    /** Returns the address that was probed with this ping id, or null. */
+    @Nullable
+    String target(String pingId) {
         Probe probe = unanswered.get(pingId);
-        return probe != null && probe.address().equals(address);
+        return probe == null ? null : probe.address();
     }
 
     /** Closes and returns the probe that a PONG answers, or null. A probe has only one answer (MGP1-LIV-004). */

@@ -5,9 +5,6 @@ public sealed interface ReadPlan {
     /** Answer from the store. */
     record Answer() implements ReadPlan {}
 
-    /** Answer from the store, but warn that the node has not loaded the cluster's entries. */
-    record Guess() implements ReadPlan {}
-
     /**
      * Wait until the plan changes.
      *

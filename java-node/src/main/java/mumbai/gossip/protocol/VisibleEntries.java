@@ -84,6 +84,11 @@ final class VisibleEntries {
         }
     }
 
+    /** Reports the visible entries as if they were new. */
+    void reportAgain() {
+        visible.forEach((key, entry) -> events.accept(new Event.KeyChanged(key, /* before= */ null, entry)));
+    }
+
     private static boolean isShown(Entry registration, Map<String, Wall> writers) {
         Wall from = writers.get(registration.sourceNode());
         return from != null && !from.isAfter(Wall.timestamp(registration));

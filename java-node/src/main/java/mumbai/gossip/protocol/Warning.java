@@ -9,6 +9,8 @@ enum Warning {
             + "if the address is reachable, upgrade the peers or raise their Parameter.MAX_MEMBERS"),
     SYNC_STALLED("the initial sync is not finishing: the network may be dropping large datagrams; "
             + "start all nodes with Parameter.MAX_PACKET_SIZE 1150"),
+    /** {@link Founding#explainWait} has the whole message. */
+    STRANDED("%s"),
     WRONG_SOURCE("ignored entries from %s because they came from %s instead of %s: "
             + "upgrade that node to a release that supports NAT"),
     MEMBER_LIST_FULL("the member list is full with %s members, so %s at %s was refused: "

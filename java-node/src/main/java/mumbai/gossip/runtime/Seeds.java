@@ -59,6 +59,24 @@ public final class Seeds {
         return addresses.isEmpty();
     }
 
+    /** Returns all seeds as the user gave them. */
+    List<String> names() {
+        return addresses.keySet().stream().map(Seeds::name).sorted().toList();
+    }
+
+    /** Returns the seeds for which no lookup has succeeded, as the user gave them. */
+    List<String> unresolved() {
+        return addresses.entrySet().stream()
+                .filter(seed -> seed.getValue().isEmpty())
+                .map(seed -> name(seed.getKey()))
+                .sorted()
+                .toList();
+    }
+
+    private static String name(InetSocketAddress seed) {
+        return seed.getHostString() + ":" + seed.getPort();
+    }
+
     /**
      * Asks the name service for each seed, which can take long, and reports after each what is
      * known then. A name that has no address now keeps those that it had.
@@ -108,7 +126,8 @@ public final class Seeds {
         return false;
     }
 
-    private static boolean isListening(InetSocketAddress listen, InetSocketAddress at) {
+    /** Returns whether a datagram to {@code at} arrives at the socket of this host that listens on {@code listen}. */
+    static boolean isListening(InetSocketAddress listen, InetSocketAddress at) {
         if (listen.getAddress().isAnyLocalAddress() && listen.getPort() == at.getPort()) {
             return at.getAddress().isLoopbackAddress() || OwnAddress.isOwn(at.getAddress());
         }
@@ -155,7 +174,6 @@ public final class Seeds {
 
     private void warnUnresolved(InetSocketAddress seed, String reason) {
         RateLimitedLog log = warnings.computeIfAbsent(seed, _ -> new RateLimitedLog(LOGGER, /* pauseSeconds= */ 60));
-        log.warn(() ->
-                "cannot resolve seed " + seed.getHostString() + ":" + seed.getPort() + ": " + reason + "; retrying");
+        log.warn(() -> "cannot resolve seed " + name(seed) + ": " + reason + "; retrying");
     }
 }

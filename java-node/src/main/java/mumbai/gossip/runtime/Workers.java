@@ -7,6 +7,7 @@ import java.util.Map;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
+import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
 import mumbai.gossip.protocol.Snapshot;
 import mumbai.gossip.protocol.State;
@@ -18,8 +19,8 @@ import mumbai.gossip.wire.Keyring;
  * because file systems and name services can block.
  */
 final class Workers {
-    /** Seconds between two look-ups while the node has no live member, or a seed is DEAD. */
-    private static final int URGENT_LOOKUP_SECONDS = 5;
+    /** Seconds between two look-ups while the node is loading or alone, or a seed is DEAD. */
+    private static final int URGENT_LOOKUP_SECONDS = 2;
     /** Seconds between two look-ups while nothing suggests that a name has changed. */
     private static final int LOOKUP_SECONDS = 60;
 
@@ -48,8 +49,8 @@ final class Workers {
     }
 
     /** Passes the seeds' addresses to {@code resolved}, as {@link Seeds#resolve} does. */
-    void startSeeds(Seeds seeds, Supplier<Status> status, Seeds.User resolved) {
-        startThread("seeds", () -> followSeeds(seeds, status, resolved), () -> {});
+    void startSeeds(Seeds seeds, Supplier<Status> status, BooleanSupplier isLoaded, Seeds.User resolved) {
+        startThread("seeds", () -> followSeeds(seeds, status, isLoaded, resolved), () -> {});
     }
 
     void startKeys(KeyFile keyFile, Supplier<Status> status) {
@@ -156,9 +157,12 @@ final class Workers {
     }
 
     /** Resolves the seeds periodically. It waits first, so that a persistent error does not cause a busy loop. */
-    private void followSeeds(Seeds seeds, Supplier<Status> status, Seeds.User resolved) throws InterruptedException {
+    private void followSeeds(Seeds seeds, Supplier<Status> status, BooleanSupplier isLoaded, Seeds.User resolved)
+            throws InterruptedException {
         for (int second = 1; ended.getCount() > 0; second++) {
-            int interval = isUrgent(seeds, status.get().members()) ? URGENT_LOOKUP_SECONDS : LOOKUP_SECONDS;
+            boolean isUrgent =
+                    !isLoaded.getAsBoolean() || lacksPeers(seeds, status.get().members());
+            int interval = isUrgent ? URGENT_LOOKUP_SECONDS : LOOKUP_SECONDS;
             boolean hasNewSeed = newSeeds.tryAcquire(1, TimeUnit.SECONDS);
             boolean isDue = hasNewSeed || second % interval == 0;
             if (isDue && ended.getCount() > 0) {
@@ -167,7 +171,7 @@ final class Workers {
         }
     }
 
-    private static boolean isUrgent(Seeds seeds, List<Status.MemberStatus> members) {
+    private static boolean lacksPeers(Seeds seeds, List<Status.MemberStatus> members) {
         boolean isAlone = members.stream().allMatch(member -> member.state() == State.DEAD);
         // A DEAD seed may have been replaced at another address.
         return isAlone

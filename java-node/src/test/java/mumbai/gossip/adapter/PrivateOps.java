@@ -36,10 +36,15 @@ final class PrivateOps {
         String key = request.json().hasNonNull("key") ? request.text("key") : null;
         ObjectNode json = JsonNodeFactory.instance.objectNode();
         return switch (machine.planRead(key, request.now())) {
-            case ReadPlan.Answer _, ReadPlan.Guess _ -> json.put("read", "answer");
+            case ReadPlan.Answer _ -> json.put("read", "answer");
             case ReadPlan.Wait(long until) -> json.put("read", "wait").put("until", until);
             case ReadPlan.Fail _ -> json.put("read", "fail");
         };
+    }
+
+    static ObjectNode failRead(Machine machine) {
+        String explanation = machine.failRead().orElse(null);
+        return JsonNodeFactory.instance.objectNode().put("explanation", explanation);
     }
 
     static ObjectNode takeStored(Machine machine) {

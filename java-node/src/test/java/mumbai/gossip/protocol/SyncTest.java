@@ -2,9 +2,7 @@ package mumbai.gossip.protocol;
 
 import static mumbai.gossip.protocol.ConfigBuilder.address;
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNull;
-import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.util.ArrayDeque;
 import java.util.ArrayList;
@@ -27,17 +25,13 @@ import org.junit.jupiter.api.Test;
 class SyncTest {
     private static final String A = address(1);
     private static final String B = address(2);
-    private static final String C = address(3);
-    private static final String D = address(4);
-    private static final String E = address(5);
-    private static final String F = address(6);
 
     private final Config config = new ConfigBuilder("me", address(0)).build();
     private final NodeState node = startNode(config);
 
     private static NodeState startNode(Config config) {
         Clocks start = new Clocks(Wall.EPOCH, new Mono(0));
-        return new NodeState(config, start, Wall.EPOCH, /* remembersMembers= */ false, Map.of());
+        return new NodeState(config, start, Wall.EPOCH, /* earlierMembers= */ List.of(), Map.of());
     }
 
     private static void addMember(NodeState node, String address) {
@@ -104,41 +98,6 @@ class SyncTest {
     }
 
     @Test
-    void aQueuedMemberCanMoveToTheFrontOfTheQueue() {
-        respond(A, 10);
-        node.sync.prefer(A, new Mono(10));
-        node.sync.prefer(B, new Mono(10));
-
-        node.sync.moveToFront(B);
-        assertEquals(List.of(B, A), partnersFrom(750));
-    }
-
-    @Test
-    void aFullQueueHasOneExtraPlaceForTheOldestMember() {
-        respond(A, 0);
-        List.of(C, D, E, F).forEach(member -> addMember(node, member));
-
-        List.of(A, B, C, D, E).forEach(member -> node.sync.prefer(member, new Mono(0)));
-        node.sync.preferOldest(E, new Mono(0));
-        node.sync.preferOldest(F, new Mono(0));
-        assertEquals(List.of(A, B, C, D, F), partnersFrom(500));
-    }
-
-    @Test
-    void aMemberThatIsPreferredAgainGivesUpTheExtraPlaceForAFreeOne() {
-        respond(A, 0);
-        List.of(C, D, E, F).forEach(member -> addMember(node, member));
-
-        List.of(A, B, C, D, E).forEach(member -> node.sync.preferOldest(member, new Mono(0)));
-        assertEquals(A, tick(500));
-        respond(A, 500);
-
-        node.sync.prefer(E, new Mono(500));
-        node.sync.preferOldest(F, new Mono(500));
-        assertEquals(List.of(B, C, D, E, F), partnersFrom(1_000));
-    }
-
-    @Test
     void queuedMembersKeepTheirPlacesWhileNoMemberIsAlive() {
         respond(A, 0);
         node.sync.prefer(A, new Mono(0));
@@ -162,19 +121,6 @@ class SyncTest {
         node.sync.receive(response, /* hasChanges= */ false, /* skippedFuture= */ false, new Mono(3_750));
         node.sync.restart(new Mono(3_750));
         assertEquals(A, tick(Partner.OLDEST, 3_750));
-    }
-
-    @Test
-    void onlyAnExchangeThatBringsEntriesIsAwaitedForLongerThanDiscovery() {
-        Mono start = new Mono(0);
-        Bootstrap.Discovering discovering =
-                new Bootstrap.Discovering(start, start, /* oldestDonor= */ null, /* needsExchange= */ false);
-
-        // Discovery takes up to 30 gossip intervals of 1 s, and a sync interval is 10 s.
-        assertTrue(discovering.mayWaitFor(Sync.Activity.PENDING, config, new Mono(29_999)));
-        assertFalse(discovering.mayWaitFor(Sync.Activity.PENDING, config, new Mono(30_000)));
-        assertTrue(discovering.mayWaitFor(Sync.Activity.RECEIVING, config, new Mono(129_999)));
-        assertFalse(discovering.mayWaitFor(Sync.Activity.RECEIVING, config, new Mono(130_000)));
     }
 
     /** Counts the open requests after 100 prompt responses, each of which names 16 further prefixes. */
