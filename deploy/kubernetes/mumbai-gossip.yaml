@@ -106,7 +106,7 @@ metadata:
   name: gossip
 spec:
   clusterIP: None
-  # The first node must find its own address before it is ready.
+  # At a start of the whole cluster, the pods must find each other before any is ready.
   publishNotReadyAddresses: true
   selector: {app.kubernetes.io/name: mumbai-gossip}
   ports:
