@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.IOException;
 import java.net.DatagramPacket;
 import java.net.DatagramSocket;
 import java.net.InetAddress;
@@ -36,8 +37,6 @@ class WrongClockTest {
     @Test
     void mostClocksRefuseWritesAndDeletionsButNotRegistrations() throws Exception {
         node.start();
-        // The peers never let it load, so only a node among its own seeds says that a key is missing.
-        node.addNode("node", "127.0.0.1", node.getLocalAddress().getPort());
         try (var first = new DatagramSocket(0, InetAddress.ofLiteral("127.0.0.1"));
                 var second = new DatagramSocket(0, InetAddress.ofLiteral("127.0.0.1"))) {
             joinWithSlowClock(first);
@@ -58,23 +57,28 @@ class WrongClockTest {
         }
     }
 
-    /** Answers the node's probes at a socket, with a clock that is three days behind, until that makes a member. */
+    /** Joins through the node from a socket, with a clock that is three days behind. */
     private void joinWithSlowClock(DatagramSocket socket) throws Exception {
         String address = Address.of((InetSocketAddress) socket.getLocalSocketAddress());
         String id = "peer" + socket.getLocalPort();
         Now now = new Now(System.currentTimeMillis() - Duration.ofDays(3).toMillis(), 0);
-        Machine peer = new Machine(patient.toMachineConfig(id, address, List.of(), /* keyring= */ null), now);
+        String seed = Address.of(node.getLocalAddress());
+        Machine peer = new Machine(patient.toMachineConfig(id, address, List.of(seed), /* keyring= */ null), now);
 
-        node.addNode(id, "127.0.0.1", socket.getLocalPort());
+        send(peer, socket);
         while (!node.getMembers().containsKey(id)) {
             DatagramPacket packet = new DatagramPacket(new byte[2_000], 2_000);
             socket.receive(packet);
             byte[] payload = Arrays.copyOf(packet.getData(), packet.getLength());
-            peer.receive(now, Address.of(node.getLocalAddress()), payload);
+            peer.receive(now, seed, payload);
+            send(peer, socket);
+        }
+    }
 
-            for (Effects.Outbound reply : peer.takeEffects().sent()) {
-                socket.send(new DatagramPacket(reply.datagram(), reply.datagram().length, node.getLocalAddress()));
-            }
+    private void send(Machine peer, DatagramSocket socket) throws IOException {
+        for (Effects.Outbound outbound : peer.takeEffects().sent()) {
+            byte[] datagram = outbound.datagram();
+            socket.send(new DatagramPacket(datagram, datagram.length, node.getLocalAddress()));
         }
     }
 }
