@@ -55,8 +55,8 @@ groups:
         expr: mumbai_gossip_synchronized == 0
         for: 2m
         annotations:
-          summary: "{{ $labels.instance }} has not finished its initial sync"
-          action: Its log names the seeds that do not answer.
+          summary: "{{ $labels.instance }} is not ready, because it lacks the cluster's entries"
+          action: Its log names the seeds that it waits for, and the way out.
       - alert: GossipRefusesInput
         expr: rate(mumbai_gossip_refused_total{reason!~"sender.*|pong.unsolicited|seal.other-key|entry.unknown"}[5m]) > 0.1
         for: 5m
