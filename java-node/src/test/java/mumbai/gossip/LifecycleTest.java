@@ -234,8 +234,14 @@ class LifecycleTest {
 
     @Test
     void loneNodesThatAddEachOtherOrThemselvesBecomeReady() throws Exception {
-        MumbaiGossipProtocol left = node();
-        MumbaiGossipProtocol right = node();
+        // Seeds that name each other found their cluster after the failure timeout.
+        GossipConfig.Builder fast = GossipConfig.builder()
+                .set(Parameter.GOSSIP_INTERVAL, 100)
+                .set(Parameter.SUSPECT_TIMEOUT, 1_000)
+                .set(Parameter.FAILURE_TIMEOUT, 2_000)
+                .set(Parameter.VERIFY_TIMEOUT, 500);
+        MumbaiGossipProtocol left = node(fast);
+        MumbaiGossipProtocol right = node(fast);
         MumbaiGossipProtocol alone = node();
         List<MumbaiGossipProtocol> all = List.of(left, right, alone);
         for (MumbaiGossipProtocol node : all) {
