@@ -3,7 +3,7 @@
 //! The [`Clock`] and the [`Link`] are the same as in the suite's clusters. This module adds the
 //! faults that need the wire format or a node's speed. Time passes only in [`Simulator::run`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::ops::{Index, RangeInclusive};
 
@@ -90,6 +90,12 @@ pub struct Simulator<P: Process> {
     pub bits_per_second: Option<u64>,
     /// Whether the link from the first address to the second is cut.
     pub cut: fn(SocketAddr, SocketAddr) -> bool,
+    /// These nodes reach only each other.
+    pub isolated: BTreeSet<SocketAddr>,
+    /// The node that gets a datagram to this address, as behind a forwarded port.
+    pub receiver: fn(SocketAddr) -> SocketAddr,
+    /// The source address that a node's datagrams arrive with, as behind a NAT.
+    pub source: fn(SocketAddr) -> SocketAddr,
     /// Whether a message is dropped, to imitate a node that never sends it.
     pub omits: Option<fn(&Message) -> bool>,
     /// Whether a message arrives twice, and each copy takes up to three seconds.
@@ -133,6 +139,9 @@ impl<P: Process> Simulator<P> {
             latency: LATENCY,
             bits_per_second: None,
             cut: |_, _| false,
+            isolated: BTreeSet::new(),
+            receiver: |to| to,
+            source: |from| from,
             omits: None,
             straggles: None,
             keyring: None,
@@ -217,10 +226,12 @@ impl<P: Process> Simulator<P> {
         }
 
         self.bytes += datagram.len();
-        if (self.cut)(from, to) {
+        let to = (self.receiver)(to);
+        if !self.connects(from, to) {
             return;
         }
 
+        let from = (self.source)(from);
         let mut link = self.link();
         if self.straggles.is_some_and(|straggles| straggles(&self.decode(&datagram))) {
             link.latency = STRAGGLER_LATENCY;
@@ -229,6 +240,11 @@ impl<P: Process> Simulator<P> {
         for latency in link.carry(&mut self.stream) {
             self.launch(latency, Datagram { from, to, bytes: datagram.clone() });
         }
+    }
+
+    /// Whether the link from one node to another is up.
+    pub fn connects(&self, from: SocketAddr, to: SocketAddr) -> bool {
+        !(self.cut)(from, to) && self.isolated.contains(&from) == self.isolated.contains(&to)
     }
 
     fn link(&self) -> Link {
