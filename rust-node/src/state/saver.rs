@@ -40,17 +40,12 @@ impl Save {
 #[derive(Clone, Copy)]
 struct Stage {
     revision: u64,
-    is_synchronized: bool,
     is_loaded: bool,
 }
 
 impl Stage {
     fn of(machine: &Machine) -> Self {
-        Self {
-            revision: machine.revision(),
-            is_synchronized: machine.is_synchronized(),
-            is_loaded: machine.is_loaded(),
-        }
+        Self { revision: machine.revision(), is_loaded: machine.is_loaded() }
     }
 }
 
@@ -62,7 +57,7 @@ pub(crate) struct Saver {
     saved: Option<Saved>,
     /// No snapshot is due before this time.
     retry_at: Instant,
-    /// Whether the file is still damaged. Only a node that has synced may replace it, or a later
+    /// Whether the file is still damaged. Only a node that is ready may replace it, or a later
     /// run would be ready with an incomplete store.
     awaits_sync: bool,
 }
@@ -140,7 +135,7 @@ impl Saver {
     }
 
     fn may_save(&self, stage: Stage) -> bool {
-        !self.awaits_sync || stage.is_synchronized
+        !self.awaits_sync || stage.is_loaded
     }
 
     fn is_due(&self, stage: Stage) -> bool {

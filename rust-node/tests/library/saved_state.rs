@@ -9,7 +9,7 @@ use mumbai_gossip::protocol::ConfigError;
 use mumbai_gossip::{Node, NodeBuilder, StartError, StateError, StopError};
 use serde_json::json;
 
-use crate::{DEADLINE, config, soon, start, until};
+use crate::{DEADLINE, config, soon, start, start_with_silent_seed, until};
 
 pub fn builder(directory: &Path) -> NodeBuilder {
     Node::builder(config("b")).state_dir(directory)
@@ -116,18 +116,21 @@ async fn a_node_with_a_seed_recovers_from_a_damaged_state_and_keeps_every_damage
 }
 
 #[tokio::test]
-async fn a_state_stays_damaged_across_restarts_until_the_node_has_synced() {
+async fn a_state_stays_damaged_across_restarts_until_the_node_is_ready() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("state.json"), "{").unwrap();
-    let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let (loading_peer, _silent) = start_with_silent_seed().await;
     for _ in 0..2 {
-        let node = builder(directory.path()).seed(silent.local_addr().unwrap().to_string());
-        node.start().await.unwrap().stop().await.unwrap();
+        let node = builder(directory.path()).seed(loading_peer.local_addr().to_string());
+        let node = node.start().await.unwrap();
+        until(async || node.is_synchronized().await.unwrap()).await;
+        node.stop().await.unwrap();
         let error = builder(directory.path()).start().await.unwrap_err();
         assert_matches!(error, StartError::State(StateError::Damaged { .. }), "{error}");
     }
     assert_eq!(fs::read_to_string(directory.path().join("state.json.invalid")).unwrap(), "{");
     assert!(!directory.path().join("state.json.invalid.2").exists());
+    loading_peer.kill().await;
 
     let empty_peer = start().await;
     let node = builder(directory.path()).seed(empty_peer.local_addr().to_string());
