@@ -48,7 +48,7 @@ def metrics(machine: Machine, statistics: Counter[str], failed_saves: int = 0) -
         ),
         gauge("entries", "Entries that readers see", machine.count_visible()),
         gauge("free_entries", "New keys that fit into the store", machine.store.free_entries),
-        gauge("synchronized", "Whether the node has loaded the entries of the cluster", machine.is_synchronized),
+        gauge("synchronized", "Whether the node is ready", machine.is_loaded),
         counter("sent_datagrams", "Datagrams sent", statistics["messages_sent"]),
         counter("sent_bytes", "Bytes sent in datagrams", statistics["bytes_sent"]),
         counter("failed_sends", "Datagrams that could not be sent", statistics["failed_sends"]),

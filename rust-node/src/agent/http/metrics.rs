@@ -21,6 +21,7 @@ pub(super) struct Services {
 /// The metrics of a node whose process started at `started`, in Unix seconds.
 pub(super) fn text(
     statistics: &Statistics,
+    is_loaded: bool,
     tombstones: TombstoneUsage,
     services: &Services,
     started: u64,
@@ -40,8 +41,8 @@ pub(super) fn text(
         "Deletions that fit before the oldest is dropped",
         tombstones.free,
     );
-    let synchronized = u8::from(statistics.synchronized);
-    text.gauge("synchronized", "Whether the node has finished its initial sync", synchronized);
+    // A sync with a peer that lacks the store must not silence the alert about a waiting node.
+    text.gauge("synchronized", "Whether the node is ready", u8::from(is_loaded));
 
     text.condition(services);
     text.instances(&services.instances);
