@@ -250,7 +250,7 @@ class Run(unittest.TestCase):
                 port = silent.getsockname()[1]
                 with mock.patch.dict(ENVIRONMENT, NOTIFY_SOCKET=f"{folder}/notify"):
                     self.start("a", "--seed", f"127.0.0.1:{port}")
-                late = b"READY=1\nSTATUS=running, but the entries of the cluster are not loaded yet"
+                late = b"READY=1\nSTATUS=running, but not ready yet"
                 self.assertEqual(manager.recv(100), late)
 
             with ProductionGossipProtocol("b", "127.0.0.1", port):

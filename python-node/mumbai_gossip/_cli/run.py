@@ -34,8 +34,8 @@ _LEVELS = {
     "debug": logging.DEBUG,
     "trace": 1,
 }
-# How long a start may wait for the entries of the cluster, in seconds.
-_LOADING_SECONDS = 5.0
+# How long a start may wait for the node to be ready. A new cluster takes six seconds.
+_LOADING_SECONDS = 8.0
 _LEVEL_NAMES = {number: name for name, number in _LEVELS.items()}
 
 
@@ -201,7 +201,7 @@ def describe_encryption(settings: dict[str, Any]) -> str:
 
 
 def _wait(node: ProductionGossipProtocol, signals: socket.socket) -> signal.Signals:
-    """Waits for a signal. Reports the start when the node has loaded the entries of the cluster, or after 5 seconds.
+    """Waits for a signal. Reports the start when the node is ready, or after `_LOADING_SECONDS`.
 
     A host that boots first, or alone, would otherwise be restarted forever.
     """
@@ -209,7 +209,7 @@ def _wait(node: ProductionGossipProtocol, signals: socket.socket) -> signal.Sign
     end = time.monotonic() + _LOADING_SECONDS
     while not node.wait_until_loaded(0):
         if pause < 1 and time.monotonic() > end:
-            notify("READY=1\nSTATUS=running, but the entries of the cluster are not loaded yet")
+            notify("READY=1\nSTATUS=running, but not ready yet")
             pause = 1.0
         signals.settimeout(pause)
         with contextlib.suppress(TimeoutError):

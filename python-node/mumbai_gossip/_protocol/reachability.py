@@ -6,6 +6,8 @@ from .warnings import WarningKind
 
 # How long a node waits for peers to accept it, and for its initial sync to progress, before it warns.
 _PATIENCE_INTERVALS = 30
+# Later than the start of a new cluster, so that an ordinary start logs no warning.
+_FIRST_SEED_REPORT_MS = 10_000
 _SEED_REPORT_PAUSE_MS = 60_000
 # Silent seeds matter less once the node is in a cluster.
 _JOINED_SEED_REPORT_PAUSE_MS = 3_600_000
@@ -20,7 +22,7 @@ class Reachability:
         self._last_progress = mono
         # When a peer last treated this node as a member. Reset while the node is alone.
         self._last_accepted = mono
-        self._next_seed_report = mono + limits.failure_timeout
+        self._next_seed_report = mono + _FIRST_SEED_REPORT_MS
 
     def accepted(self, mono: Mono) -> None:
         """Records that a peer has treated this node as a member."""

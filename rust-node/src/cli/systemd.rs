@@ -2,37 +2,20 @@
 
 use std::time::Duration;
 
-use mumbai_gossip::{Event, Node};
+use mumbai_gossip::Node;
 
-/// How long a start may wait for the node to be ready. A host that boots first, or alone,
-/// would otherwise be restarted forever.
-const LOADING: Duration = Duration::from_secs(5);
+/// How long a start may wait for the node to be ready. A new cluster takes six seconds. A host that
+/// boots first, or alone, would otherwise be restarted forever.
+const LOADING: Duration = Duration::from_secs(8);
 
-/// Reports the node as started when `/ready` would report it as ready, or after 5 seconds.
+/// Reports the node as started when `/ready` would report it as ready, or after [`LOADING`].
 pub(super) async fn report_start(node: &Node) {
-    let mut events = node.subscribe();
-    let loaded = async {
-        if node.is_synchronized().await != Ok(true) {
-            while let Some(event) = events.next().await
-                && event != Ok(Event::Synchronized)
-            {}
-        }
-
-        // `loaded` polls, so it is used only for the short time after the initial sync.
-        if node.loaded().await.is_err() {
-            std::future::pending::<()>().await;
-        }
-    };
-
-    let mut loaded = std::pin::pin!(loaded);
-    if tokio::time::timeout(LOADING, loaded.as_mut()).await.is_err() {
-        notify(match node.is_synchronized().await {
-            Ok(true) => "READY=1\nSTATUS=running, but still discovering members",
-            _ => "READY=1\nSTATUS=running, but the initial sync has not finished",
-        });
-        loaded.await;
+    if tokio::time::timeout(LOADING, node.loaded()).await.is_err() {
+        notify("READY=1\nSTATUS=running, but not ready yet");
     }
-    notify("READY=1\nSTATUS=running");
+    if node.loaded().await.is_ok() {
+        notify("READY=1\nSTATUS=running");
+    }
 }
 
 pub(super) fn report_stop() {

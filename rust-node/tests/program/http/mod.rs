@@ -652,6 +652,6 @@ fn systemd_learns_when_a_node_has_started_and_when_it_stops() {
 
     // A host that boots first must not be restarted for ever.
     let alone = start("127.0.0.1:9");
-    assert!(message().starts_with("READY=1\nSTATUS=running, but the initial sync"));
+    assert_eq!(message(), "READY=1\nSTATUS=running, but not ready yet");
     drop(alone);
 }
