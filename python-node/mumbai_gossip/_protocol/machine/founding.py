@@ -28,13 +28,13 @@ def awaited(node: State) -> str | None:
     """Returns the `loading` field: the lowest ALIVE seed that is not mute, or this node if there is none."""
     if node.has_store:
         return None
-    usable = (seed for seed in _seeds(node) if node.members.is_alive(seed) and seed not in node.founding.mute)
+    usable = (seed for seed in _seeds(node) if node.members.is_alive(seed) and not node.founding.is_mute(seed))
     return min(usable, default=node.config.address)
 
 
 def offers_store(node: State, member: str) -> bool:
     """Returns whether a member has the store, and is not mute."""
-    return node.members.awaited_by(member) is None and member not in node.founding.mute
+    return node.members.awaited_by(member) is None and not node.founding.is_mute(member)
 
 
 def is_stranded(node: State) -> bool:
@@ -104,15 +104,10 @@ def start_alone_if_first(node: State) -> None:
 
 
 def note_mute_partner(node: State) -> None:
-    """Marks the partner as mute if its exchange is about to be abandoned without any response.
-
-    That counts only once the node may found the cluster, so that a partner of the first seconds gets another chance.
-    """
-    if node.has_store or _is_looking(node):
-        return
+    """Counts an exchange that is about to be abandoned without any response, if its partner is ALIVE."""
     partner = node.sync.unresponsive_partner(node.now.mono)
-    if partner is not None and node.members.is_alive(partner):
-        node.founding.mute.add(partner)
+    if not node.has_store and partner is not None and node.members.is_alive(partner):
+        node.founding.ignored_exchanges[partner] += 1
 
 
 def look_for_store(node: State) -> None:
@@ -141,7 +136,7 @@ def explain_wait(node: State) -> str | None:
         return None
 
     seeds = _seeds(node)
-    silent = [seed for seed in seeds if not node.members.is_live(seed) or seed in node.founding.mute]
+    silent = [seed for seed in seeds if not node.members.is_live(seed) or node.founding.is_mute(seed)]
     silent += node.founding.unresolved_seeds
     if silent:
         advice = "start one of them, or check that it is reachable with the same cluster name and encryption key"

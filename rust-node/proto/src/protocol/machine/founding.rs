@@ -17,6 +17,9 @@ use crate::protocol::State;
 use crate::protocol::members::Members;
 use crate::wire::Message;
 
+/// A member that is briefly unreachable can miss one whole exchange and still be ALIVE, but not two.
+const MUTE_AFTER_EXCHANGES: u64 = 2;
+
 /// What a node that lacks the store knows about its seeds and members.
 #[derive(Debug, Default)]
 pub(super) struct Founding {
@@ -28,13 +31,23 @@ pub(super) struct Founding {
     pub(super) aliases: BTreeMap<SocketAddr, SocketAddr>,
     /// The seeds whose names have not resolved yet, as the user gave them.
     pub(super) unresolved_seeds: Vec<String>,
-    pub(super) mute: BTreeSet<SocketAddr>,
+    /// How many exchanges in a row each member has left without any response, although it was ALIVE.
+    pub(super) ignored_exchanges: BTreeMap<SocketAddr, u64>,
 }
 
 impl Founding {
+    pub(super) fn is_mute(&self, member: SocketAddr) -> bool {
+        self.ignored_exchanges.get(&member).is_some_and(|count| *count >= MUTE_AFTER_EXCHANGES)
+    }
+
+    /// Gives a member another chance, because it has responded, restarted or come back.
+    pub(super) fn unmute(&mut self, member: SocketAddr) {
+        self.ignored_exchanges.remove(&member);
+    }
+
     /// Whether a member has the store, and is not mute.
     pub(super) fn offers_store(&self, members: &Members, member: SocketAddr) -> bool {
-        members.awaited_by(member).is_none() && !self.mute.contains(&member)
+        members.awaited_by(member).is_none() && !self.is_mute(member)
     }
 }
 
@@ -60,7 +73,7 @@ impl Machine {
             return None;
         }
         let alive = self.seeds().filter(|seed| self.members.state(*seed) == Some(State::Alive));
-        let usable = alive.filter(|seed| !self.founding.mute.contains(seed));
+        let usable = alive.filter(|seed| !self.founding.is_mute(*seed));
         Some(usable.min_by_key(ToString::to_string).unwrap_or(self.config.address))
     }
 
@@ -139,18 +152,14 @@ impl Machine {
         }
     }
 
-    /// Marks the partner as mute if its exchange is about to be abandoned without any response.
-    ///
-    /// That counts only once the node may found the cluster, so that a partner of the first seconds
-    /// gets another chance.
+    /// Counts an exchange that is about to be abandoned without any response, if its partner is
+    /// ALIVE.
     pub(super) fn note_mute_partner(&mut self) {
-        if self.bootstrap.has_store() || self.is_looking() {
-            return;
-        }
-        if let Some(partner) = self.sync.unresponsive_partner(self.now.mono)
+        if !self.bootstrap.has_store()
+            && let Some(partner) = self.sync.unresponsive_partner(self.now.mono)
             && self.members.state(partner) == Some(State::Alive)
         {
-            self.founding.mute.insert(partner);
+            *self.founding.ignored_exchanges.entry(partner).or_default() += 1;
         }
     }
 
@@ -192,7 +201,7 @@ impl Machine {
         }
 
         let is_silent =
-            |seed: &SocketAddr| !self.members.is_live(*seed) || self.founding.mute.contains(seed);
+            |seed: &SocketAddr| !self.members.is_live(*seed) || self.founding.is_mute(*seed);
         let mut seeds: Vec<_> = self.seeds().filter(is_silent).map(|it| it.to_string()).collect();
         seeds.extend_from_slice(&self.founding.unresolved_seeds);
 

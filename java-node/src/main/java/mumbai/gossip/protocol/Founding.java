@@ -25,13 +25,16 @@ import org.jspecify.annotations.Nullable;
  * </ul>
  */
 final class Founding {
+    /** A member that is briefly unreachable can miss one whole exchange and still be ALIVE, but not two. */
+    private static final int MUTE_AFTER_EXCHANGES = 2;
+
     private final NodeState node;
     /** The members of the previous run. */
     private final Set<String> earlierMembers;
     /** The address that each seed advertises, which may not be the one by which this node names it. */
     private final Map<String, String> aliases = new HashMap<>();
-
-    private final Set<String> mute = new HashSet<>();
+    /** How many exchanges in a row each member has left without any response, although it was ALIVE. */
+    private final Map<String, Integer> ignoredExchanges = new HashMap<>();
     /** The seeds whose names have not resolved yet, as the user gave them. */
     private List<String> unresolvedSeeds = List.of();
     /** Whether the node has ever been among its own seeds. */
@@ -155,26 +158,19 @@ final class Founding {
     }
 
     boolean isMute(String member) {
-        return mute.contains(member);
+        return ignoredExchanges.getOrDefault(member, 0) >= MUTE_AFTER_EXCHANGES;
     }
 
     /** Gives a member another chance, because it has responded, restarted or come back. */
     void unmute(String member) {
-        mute.remove(member);
+        ignoredExchanges.remove(member);
     }
 
-    /**
-     * Marks the partner as mute if its exchange is about to be abandoned without any response. That counts only once
-     * the node may found the cluster, so that a partner of the first seconds gets another chance.
-     */
+    /** Counts an exchange that is about to be abandoned without any response, if its partner is ALIVE. */
     void noteMutePartner() {
-        if (node.hasStore() || isLooking()) {
-            return;
-        }
-
         String partner = node.sync.unresponsivePartner(node.mono());
-        if (partner != null && node.members.state(partner) == State.ALIVE) {
-            mute.add(partner);
+        if (!node.hasStore() && partner != null && node.members.state(partner) == State.ALIVE) {
+            ignoredExchanges.merge(partner, 1, Integer::sum);
         }
     }
 
