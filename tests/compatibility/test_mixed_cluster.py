@@ -1,5 +1,7 @@
 """The checkout's nodes and commands work with those of the previous release."""
 
+import itertools
+
 import pytest
 
 from support import LANGUAGES, run, wait_until
@@ -60,6 +62,44 @@ def test_nodes_of_both_versions_form_one_cluster(first, second, key, peers, tmp_
         nodes.remove(leaver)
         eventually_everywhere(nodes, f"marks {leaver.id} DEAD", lambda it, gone=leaver.id: it.members()[gone] == "DEAD")
         assert not [node.id for node in nodes if f"service/{leaver.id}" in node.entries()]
+
+
+@pytest.mark.parametrize("keeps_state", [True, False], ids=["with state directories", "without state"])
+def test_a_rolling_upgrade_and_a_rollback_lose_no_key(keeps_state, peers, tmp_path):
+    nodes = {}
+    expected = {f"load/{number}": number for number in range(ENTRIES)}
+
+    def has_expected_keys(node):
+        return node.entries() == expected
+
+    def start(language, version, seed, port=0):
+        settings = Settings(seed, state_dir=tmp_path / language if keeps_state else None)
+        nodes[language] = peers.start(language, version, language, settings, port)
+        wait_until(f"the {version} {language} node is ready", nodes[language].is_ready)
+
+    start("rust", PREVIOUS, seed=None)
+    nodes["rust"].load("load/", ENTRIES)
+    for language in ("java", "python"):
+        start(language, PREVIOUS, nodes["rust"].address)
+
+    steps = itertools.product((CHECKOUT, PREVIOUS), zip(LANGUAGES, rotated(LANGUAGES), strict=True))
+    for step, (version, (language, seed_language)) in enumerate(steps):
+        old = nodes.pop(language)
+        old.set(f"before-stop/{step}", language)
+        old.leave()
+        old.close()
+
+        seed = nodes[seed_language]
+        seed.set(f"while-down/{step}", language)
+        seed.delete(f"load/{step}")
+        expected |= {f"before-stop/{step}": language, f"while-down/{step}": language}
+        del expected[f"load/{step}"]
+        eventually_everywhere(nodes.values(), "has every write", has_expected_keys)
+
+        start(language, version, seed.address, old.port)
+        for node in nodes.values():
+            assert node.is_ready(), f"{node.id} after step {step}"
+            assert node.entries() == expected, f"{node.id} after step {step}"
 
 
 @pytest.mark.parametrize(("client", "server"), [(PREVIOUS, CHECKOUT), (CHECKOUT, PREVIOUS)], ids=str)

@@ -34,6 +34,7 @@ class Peer(ABC):
 
     def __init__(self, node_id: str, port: int, command: list[str]) -> None:
         self.id = node_id
+        self.port = port
         self.address = f"127.0.0.1:{port}"
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
 
@@ -68,6 +69,9 @@ class Peer(ABC):
     def entries(self) -> dict[str, Any]: ...
 
     @abstractmethod
+    def is_ready(self) -> bool: ...
+
+    @abstractmethod
     def members(self) -> dict[str, str]:
         """Returns the states of the other members by id."""
 
@@ -78,8 +82,7 @@ class Peer(ABC):
 class LibraryPeer(Peer):
     """A Java or Python node inside an embedder, which obeys lines on its standard input."""
 
-    def __init__(self, embedder: list[str], node_id: str, settings: Settings) -> None:
-        port = free_port()
+    def __init__(self, embedder: list[str], node_id: str, port: int, settings: Settings) -> None:
         options = [str(value or "-") for value in vars(settings).values()]
         super().__init__(node_id, port, [*embedder, node_id, str(port), *options])
 
@@ -102,6 +105,9 @@ class LibraryPeer(Peer):
     def entries(self) -> dict[str, Any]:
         return cast(dict[str, Any], self.tell("entries"))
 
+    def is_ready(self) -> bool:
+        return self.tell("ready") is True
+
     def members(self) -> dict[str, str]:
         return cast(dict[str, str], self.tell("members"))
 
@@ -112,8 +118,8 @@ class LibraryPeer(Peer):
 class AgentPeer(Peer):
     """A Rust node, used through its HTTP API."""
 
-    def __init__(self, binary: Path, node_id: str, settings: Settings) -> None:
-        port, self.http_port = free_port(), free_port()
+    def __init__(self, binary: Path, node_id: str, port: int, settings: Settings) -> None:
+        self.http_port = free_port()
         options = [f"--{name.replace('_', '-')}={value}" for name, value in vars(settings).items() if value]
         flags = [f"--id={node_id}", f"--port={port}", f"--http={self.http_port}", *PATIENT, *options]
         super().__init__(node_id, port, [str(binary), "run", *flags])
@@ -146,6 +152,12 @@ class AgentPeer(Peer):
     def entries(self) -> dict[str, Any]:
         return cast(dict[str, Any], self.request("GET", "/keys"))
 
+    def is_ready(self) -> bool:
+        try:
+            return self.request("GET", "/ready") == "ready"
+        except ValueError:
+            return False
+
     def members(self) -> dict[str, str]:
         members = cast(list[dict[str, Any]], self.request("GET", "/members"))
         return {member["id"]: member["state"] for member in members if not member["self"]}
@@ -169,11 +181,14 @@ class Peers(ExitStack):
         super().__init__()
         self.java_embedder = java_embedder
 
-    def start(self, language: str, version: Version, node_id: str = "", settings: Settings | None = None) -> Peer:
+    def start(
+        self, language: str, version: Version, node_id: str = "", settings: Settings | None = None, port: int = 0
+    ) -> Peer:
         """Returns a running node. Its default id is the version and the language, such as `checkout-java`."""
         node_id, settings = node_id or f"{version}-{language}", settings or Settings()
+        port = port or free_port()
         if language == "rust":
-            agent = AgentPeer(version.node, node_id, settings)
+            agent = AgentPeer(version.node, node_id, port, settings)
             self.callback(agent.close)
             wait_until(f"{node_id} serves HTTP", lambda: agent.request("GET", "/health"))
             return agent
@@ -181,7 +196,7 @@ class Peers(ExitStack):
             embedder = [*version.jvm(self.java_embedder), "Embedder"]
         else:
             embedder = [*version.python(), str(EMBEDDERS / "embedder.py")]
-        peer = LibraryPeer(embedder, node_id, settings)
+        peer = LibraryPeer(embedder, node_id, port, settings)
         self.callback(peer.close)
         peer.read_line()
         return peer
