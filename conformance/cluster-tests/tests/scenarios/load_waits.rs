@@ -3,6 +3,10 @@
 use crate::support::*;
 
 const PREFIX: Option<&str> = None;
+/// How long after its start a node's reads wait, unless it makes progress.
+const READ_WAIT: u64 = 25_000;
+/// How long they wait after it has found a member with the store, or has loaded entries.
+const PROGRESS_WAIT: u64 = 10_000;
 
 fn read(net: &Network, key: Option<&str>) -> Read {
     net[1].plan_read(net.time(1), key)
@@ -15,11 +19,6 @@ fn read_after_waiting(net: &Network, key: Option<&str>, until: u64) -> Read {
     let mut then = net.time(1);
     then.mono = until;
     net[1].plan_read(then, key)
-}
-
-/// The reader is among its own seeds, beside node 0.
-fn own_seed() -> Settings {
-    seeds([0, 1])
 }
 
 #[scenario]
@@ -37,55 +36,44 @@ fn a_small_store_loads_in_three_round_trips(lineup: Lineup) {
 }
 
 #[scenario(rust, java, python)]
-fn without_a_peer_only_a_node_that_may_be_the_first_says_that_a_key_is_missing(lineup: Lineup) {
+fn without_a_peer_only_a_node_without_seeds_says_that_a_key_is_missing(lineup: Lineup) {
     let restored = |members: &[usize]| saved(members.to_vec(), json!({})).and(seeds([0]));
     let rows = [
-        // The node, how long its reads wait, and what they do then.
-        ("has a seed", defaults(), 25_000, Read::Fail),
-        ("awaits a seed's address", seeds([]).with("awaitsSeeds", true), 25_000, Read::Fail),
-        ("has restored a state without members", restored(&[]), 25_000, Read::Fail),
-        ("has restored a state with members", restored(&[2]), 3_000, Read::Answer),
-        ("is among its own seeds", own_seed(), 3_000, Read::Answer),
-        ("accepts version 0", with("legacy", true), 3_000, Read::Answer),
+        ("has a seed", defaults()),
+        ("awaits a seed's address", seeds([]).with("awaitsSeeds", true)),
+        ("has restored a state without members", restored(&[])),
+        ("has restored a state with members", restored(&[2])),
+        ("is among its own seeds", seeds([0, 1])),
     ];
 
-    for (node, settings, wait, outcome) in rows {
+    for (node, settings) in rows {
         let mut net = lineup.network();
         net.start(1, settings);
-        net.run(2_000);
-        for key in [Some("k"), PREFIX] {
-            assert_eq!(read(&net, key), Read::Wait { until: wait }, "the node {node}");
-        }
+        let reads = |net: &Network| [read(net, Some("k")), read(net, PREFIX)];
+        net.run(READ_WAIT - 1);
+        assert_eq!(reads(&net), [Read::Wait { until: READ_WAIT }; 2], "the node {node}");
 
-        net.run(wait - 2_000);
-        assert_eq!([read(&net, Some("k")), read(&net, PREFIX)], [outcome; 2], "the node {node}");
+        net.run(1);
+        assert_eq!(reads(&net), [Read::Fail; 2], "the node {node}");
+
+        net.start(1, seeds([]));
+        assert_eq!(reads(&net), [Read::Answer; 2]);
     }
 }
 
 #[scenario(rust, java, python)]
-fn a_node_may_be_the_first_if_it_has_no_seeds_or_a_seed_has_ever_resolved_to_it(lineup: Lineup) {
-    let mut net = lineup.network();
-    net.start(1, seeds([]));
-    assert_eq!(read(&net, PREFIX), Read::Answer);
-
-    net.join(1);
-    net.set_seeds(1, [0, 1]);
-    net.set_seeds(1, [0]);
-    assert_eq!(read_after_waiting(&net, PREFIX, 3_000), Read::Answer);
-}
-
-#[scenario(rust, java, python)]
-fn a_hit_a_deleted_key_and_the_reads_of_a_stopping_node_never_fail(lineup: Lineup) {
+fn a_stop_fails_the_reads_that_wait_but_not_those_of_own_writes(lineup: Lineup) {
     let mut net = lineup.network();
     net.join(1);
     net.set(1, "kept", 1);
     net.set(1, "deleted", 1);
     net.delete(1, "deleted");
-    assert_eq!(read(&net, Some("kept")), Read::Answer);
-    assert_eq!(read_after_waiting(&net, Some("deleted"), 3_000), Read::Answer);
+    let own_reads = |net: &Network| [read(net, Some("kept")), read(net, Some("deleted"))];
+    assert_eq!(own_reads(&net), [Read::Answer; 2]);
 
     net.begin_stop(1, None);
-    assert_eq!([read(&net, Some("absent")), read(&net, PREFIX)], [Read::Answer; 2]);
+    assert_eq!([read(&net, Some("absent")), read(&net, PREFIX)], [Read::Fail; 2]);
+    assert_eq!(own_reads(&net), [Read::Answer; 2]);
 }
 
 #[scenario(rust, java, python)]
@@ -98,53 +86,89 @@ fn after_a_long_absence_a_hit_waits_too_but_never_fails(lineup: Lineup) {
     assert_eq!(read(&net, Some("k")), Read::Answer);
 
     net.call_privately(1, json!({"call": "expectDeletions"}));
-    assert_eq!(read_after_waiting(&net, Some("k"), 3_000), Read::Answer);
-    assert_eq!(read_after_waiting(&net, Some("absent"), 25_000), Read::Fail);
+    assert_eq!(read_after_waiting(&net, Some("k"), READ_WAIT), Read::Answer);
+    assert_eq!(read_after_waiting(&net, Some("absent"), READ_WAIT), Read::Fail);
 }
 
 #[scenario]
-fn reads_that_have_failed_succeed_once_a_seed_is_up(lineup: Lineup) {
+fn reads_that_have_failed_wait_again_for_a_late_seed(lineup: Lineup) {
     let mut net = lineup.network();
     net.join(1);
-    net.run(25_000);
+    net.run(READ_WAIT);
     assert_eq!(read(&net, PREFIX), Read::Fail);
 
+    net.omits = Some(|message| message.kind == Type::Sync);
     net.start(0, seeds([]));
+    net.until(2_000, |net| read(net, PREFIX) != Read::Fail);
+    let waited = net.until(MINUTE, |net| !matches!(read(net, PREFIX), Read::Wait { .. }));
+    assert_eq!(read(&net, PREFIX), Read::Fail);
+    assert!(waited.abs_diff(PROGRESS_WAIT) <= 10, "{waited}");
+
+    net.omits = None;
     net.until(3_000, |net| read(net, PREFIX) == Read::Answer);
 }
 
-/// The reader has just started as one of its own seeds, and the network loses every SYNC message.
-fn joining_without_sync(mut net: Network) -> Network {
-    net.omits = Some(|message| message.kind == Type::Sync);
-    net.start(1, own_seed());
-    net
-}
-
 #[scenario]
-fn a_node_that_may_be_the_first_does_not_wait_again_for_a_late_peer(lineup: Lineup) {
-    let mut net = joining_without_sync(lineup.network());
-    net.run(3_000);
-    net.join(0);
-    net.until(2_000, |net| net.all_alive());
+fn reads_wait_on_while_the_store_arrives(lineup: Lineup) {
+    let mut net = lineup.cluster(1);
+    net.write(0, "k", 1_000, 500);
+    // The restart empties the broadcast queue, so that only the sync delivers the entries.
+    net.restore(0);
+
+    net.pause(0, READ_WAIT - 1_000);
+    net.join(1);
+    net.run(READ_WAIT - 1_000);
+
+    net.bits_per_second = Some(400_000);
+    let took = net.until(MINUTE, |net| !matches!(read(net, PREFIX), Read::Wait { .. }));
     assert_eq!(read(&net, PREFIX), Read::Answer);
+    assert!(took > PROGRESS_WAIT + 1_000, "the load must outlast the wait for a late seed");
 }
 
 #[scenario]
-fn a_node_that_may_be_the_first_waits_ten_seconds_for_a_peer_that_sends_nothing(lineup: Lineup) {
-    let mut net = joining_without_sync(lineup.cluster(1));
-    let waited = net.until(15_000, |net| read(net, PREFIX) == Read::Answer);
-    assert!((10_000..10_100).contains(&waited), "{waited}");
-}
+fn the_writes_of_a_peer_that_lacks_the_store_do_not_prolong_the_wait(lineup: Lineup) {
+    let mut net = lineup.network();
+    net.join(1);
+    net.start(2, seeds([1]));
 
-#[scenario]
-fn a_node_that_may_be_the_first_waits_up_to_25_seconds_while_entries_arrive(lineup: Lineup) {
-    let mut net = joining_without_sync(lineup.cluster(1));
-    let started = net.now();
-    for number in 0..4 {
-        net.run(6_000);
-        net.set(0, "k", number);
+    // The reader gets the entries only through its exchanges.
+    net.omits = Some(|message| message.kind != Type::Sync && carries(message, "k"));
+    for second in 0..READ_WAIT / 1_000 {
+        net.set(2, "k", second);
+        net.run(1_000);
     }
+    assert_eq!(read(&net, PREFIX), Read::Fail);
+}
 
-    net.run(500);
-    assert_eq!(read_after_waiting(&net, PREFIX, started + 25_000), Read::Answer);
+#[scenario]
+fn after_a_failed_read_the_entries_are_reported_again_once_the_node_is_ready(lineup: Lineup) {
+    let loaded =
+        |key: &str| Event::Changed { key: key.into(), before: Value::Null, after: 1.into() };
+    for has_failed in [false, true] {
+        // The reader's seed is loading too, and has a key.
+        let mut net = lineup.network();
+        net.join(2);
+        net.set(2, "early", 1);
+        net.start(1, seeds([2]));
+        net.until(3_000, |net| net[1].has("early"));
+        net.run(3_000);
+        if has_failed {
+            net[1].fail_read();
+        }
+        net.events(1);
+
+        net.run(1_000);
+        net.start(0, seeds([]));
+        net.set(0, "late", 1);
+        net.until(5_000, |net| {
+            assert!(net[1].is_loaded() || !net.events(1).contains(&loaded("early")));
+            net[1].is_loaded()
+        });
+        net.run(3_000);
+
+        let events = net.events(1);
+        let reports = events.iter().filter(|event| **event == loaded("early")).count();
+        assert_eq!(reports, usize::from(has_failed));
+        assert!(!has_failed || events.contains(&loaded("late")));
+    }
 }

@@ -1,8 +1,8 @@
 //! What a node holds when it becomes ready while its peers restart.
 //!
 //! The node under test is the *reader*. It often joins through a seed that is still *empty*,
-//! because the SYNC requests of all other nodes are dropped. It must then get the key from an older
-//! member.
+//! because the SYNC requests of all other nodes are dropped. It must then get the key from a
+//! member that has the store.
 
 use crate::support::*;
 
@@ -12,11 +12,6 @@ const EMPTY_SEED: usize = 2;
 const READER: usize = 3;
 /// A host on which no node runs.
 const SILENT_SEED: usize = 4;
-/// More members than the queue of preferred partners holds, from the youngest to the oldest.
-const BY_AGE: [usize; 5] = [13, 12, 11, 10, OLDEST];
-
-/// The time between a node's ticks.
-const TICK: u64 = 250;
 
 /// The two oldest nodes hold a key. The empty seed never finishes loading.
 fn cluster(lineup: Lineup) -> Network {
@@ -30,24 +25,6 @@ fn cluster(lineup: Lineup) -> Network {
     net.omits = Some(is_request_of_peer);
     net.join(EMPTY_SEED);
     net.run(2_500);
-    net
-}
-
-/// A cluster of the empty seed and [`BY_AGE`], in which only the oldest holds the key.
-fn cluster_of_empty_members(lineup: Lineup) -> Network {
-    let mut net = lineup.network();
-    net.join(OLDEST);
-    net.set(OLDEST, "key", 1);
-
-    // The restart empties the broadcast queue, which would give the key to the first member.
-    net.restore(OLDEST);
-    net.run(5_000);
-
-    net.omits = Some(is_request_of_peer);
-    for n in [10, 11, 12, 13, EMPTY_SEED] {
-        net.join(n);
-        net.run(2_500);
-    }
     net
 }
 
@@ -77,15 +54,6 @@ fn join_through_empty_seed(net: &mut Network) {
     net.cut = |from, to| to == host(READER) && from == host(SECOND);
     net.until(5_000, |net| net[READER].state_of(OLDEST).is_some());
     net.cut = |_, _| false;
-}
-
-fn run_until_request_to_oldest(net: &mut Network) {
-    let has_asked = (0..200).any(|_| {
-        let sent = net.record(10);
-        let mut to_oldest = sent.iter().filter(|sent| sent.to == host(OLDEST));
-        to_oldest.any(|sent| is_sync_from(&net.decode(&sent.bytes), &[READER]))
-    });
-    assert!(has_asked, "the reader has sent the oldest member no request");
 }
 
 fn restart_oldest_during_its_exchange(net: &mut Network) {
@@ -118,47 +86,10 @@ fn assert_ready_with_key_within(net: &mut Network, limit: u64) {
 }
 
 #[scenario]
-fn a_node_whose_seed_is_still_loading_waits_for_the_oldest_member(lineup: Lineup) {
+fn a_node_whose_seed_is_still_loading_waits_for_a_member_with_the_store(lineup: Lineup) {
     let mut net = cluster(lineup);
     join_through_empty_seed(&mut net);
     assert_ready_with_key_within(&mut net, 1_500);
-}
-
-#[scenario]
-fn the_oldest_member_is_awaited_even_if_younger_members_have_filled_the_queue(lineup: Lineup) {
-    let mut net = cluster_of_empty_members(lineup);
-
-    // The reader finds the members from the youngest to the oldest, during its first exchange.
-    net.omits = Some(|message| is_request_of_peer(message) || is_sync_from(message, &[EMPTY_SEED]));
-    for (position, n) in (1..).zip(BY_AGE) {
-        net.pause(n, 500 + position * 100);
-    }
-
-    net.start(READER, seeds([EMPTY_SEED]));
-    net.until(2_000, |net| net[READER].state_of(OLDEST).is_some());
-
-    net.omits = Some(is_request_of_peer);
-    assert_ready_with_key_within(&mut net, 1_500);
-}
-
-#[scenario]
-fn the_oldest_member_is_awaited_even_if_it_returns_to_a_full_queue(lineup: Lineup) {
-    let mut net = cluster_of_empty_members(lineup);
-    make_oldest_ignore_sync(&mut net);
-    let started = net.now();
-    join_through_empty_seed(&mut net);
-    run_until_request_to_oldest(&mut net);
-
-    // All members become SUSPECT, and then return between two ticks of the reader, the oldest last.
-    let tick = started + (net.now() - started + 4_250).next_multiple_of(TICK) - net.now();
-    net.pause(EMPTY_SEED, tick + 15);
-    for (position, n) in (2..).zip(BY_AGE) {
-        net.pause(n, tick + position * 15);
-    }
-    net.run(tick + 200);
-
-    net.omits = Some(is_request_of_peer);
-    assert_ready_with_key_within(&mut net, 3_000);
 }
 
 #[scenario]
@@ -207,17 +138,6 @@ fn a_node_that_gets_a_new_seed_waits_for_heartbeats_again(lineup: Lineup) {
 }
 
 #[scenario]
-fn a_node_with_an_established_seed_does_not_wait_for_the_oldest_member(lineup: Lineup) {
-    let mut net = cluster(lineup);
-    make_oldest_ignore_sync(&mut net);
-    net.cut = |from, to| to == host(READER) && from == host(OLDEST);
-    synchronize_with(&mut net, SECOND);
-
-    net.cut = |_, _| false;
-    assert_ready_with_key_within(&mut net, 1_000);
-}
-
-#[scenario]
 fn a_partner_that_restarts_during_the_initial_sync_is_replaced(lineup: Lineup) {
     let mut net = cluster(lineup);
     make_oldest_ignore_sync(&mut net);
@@ -241,29 +161,6 @@ fn a_partner_that_leaves_is_replaced_only_after_the_suspect_timeout(lineup: Line
 }
 
 #[scenario]
-fn an_oldest_member_that_restarts_right_after_the_initial_sync_is_replaced(lineup: Lineup) {
-    let mut net = cluster(lineup);
-    net.omits = Some(|message| message.kind == Type::Sync);
-    net.cut = |from, to| to == host(READER) && from != host(EMPTY_SEED);
-    net.start(READER, seeds([EMPTY_SEED]));
-    net.run(600);
-    net.cut = |from, to| to == host(READER) && from == host(SECOND);
-    net.until(2_000, |net| net[READER].state_of(OLDEST).is_some());
-    net.run(600);
-
-    // The reader learns of the restart before its next tick.
-    make_oldest_ignore_sync(&mut net);
-    net.until(1_000, |net| net[READER].is_synchronized());
-    net.omits = Some(|message| message.kind == Type::Sync);
-    net.start(OLDEST, seeds([READER]));
-    net.run(2_500);
-    assert!(!net[READER].is_loaded());
-
-    net.omits = Some(is_request_of_peer);
-    assert_ready_within(&mut net, 5_000);
-}
-
-#[scenario]
 fn an_oldest_member_that_restarts_is_replaced(lineup: Lineup) {
     let mut net = cluster(lineup);
     make_oldest_ignore_sync(&mut net);
@@ -282,21 +179,15 @@ fn an_oldest_member_that_crashes_is_replaced(lineup: Lineup) {
 }
 
 #[scenario]
-fn a_node_syncs_with_its_seed_again_if_no_older_member_remains(lineup: Lineup) {
+fn a_node_keeps_waiting_while_no_member_with_the_store_responds_to_a_sync(lineup: Lineup) {
     let mut net = cluster(lineup);
-    make_oldest_ignore_sync(&mut net);
+    net.omits =
+        Some(|message| is_request_of_peer(message) || is_sync_from(message, &[OLDEST, SECOND]));
     join_through_empty_seed(&mut net);
-    net.kill(OLDEST);
-    net.kill(SECOND);
-    assert_waits_for_a_response(&mut net, 15_000);
-}
+    net.run(35_000);
+    assert!(!net[READER].is_loaded());
 
-#[scenario]
-fn members_that_only_answer_probes_delay_readiness_by_at_most_30_intervals(lineup: Lineup) {
-    let mut net = cluster(lineup);
-    make_oldest_ignore_sync(&mut net);
-    join_through_empty_seed(&mut net);
-    net.omits = Some(|message| message.kind == Type::Sync);
-    // The node notices the limit at its next tick.
-    assert_ready_within(&mut net, 30_500);
+    // The reader has given up on those members, and now chooses its partners at random.
+    net.omits = None;
+    assert_ready_with_key_within(&mut net, MINUTE);
 }

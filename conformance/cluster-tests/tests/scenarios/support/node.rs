@@ -244,6 +244,12 @@ impl Node {
         Read::deserialize(self.request(now, body)).unwrap()
     }
 
+    /// Records that a read has failed, and returns what the node waits for.
+    pub fn fail_read(&self) -> Option<String> {
+        let mut response: Value = self.query(json!({"op": "private", "call": "failRead"}));
+        Deserialize::deserialize(response["explanation"].take()).unwrap()
+    }
+
     /// Takes over the unconfirmed writes of the previous run, as a restarted node object does.
     pub fn inherit_writes(&mut self, now: Now, previous: &Self) {
         let previous = json!({"node": previous.handle});
