@@ -37,6 +37,11 @@ def offers_store(node: State, member: str) -> bool:
     return node.members.awaited_by(member) is None and not node.founding.is_mute(member)
 
 
+def partner_rank(node: State, member: str) -> tuple[bool, bool]:
+    """Sorts the members with the store first, and the mute ones last. All stay eligible, because of MGP1-REC-013."""
+    return node.founding.is_mute(member), not offers_store(node, member)
+
+
 def is_stranded(node: State) -> bool:
     """Returns whether this node lacks the store, and no live member offers it."""
     return not node.has_store and not any(offers_store(node, member) for member in node.members.live())

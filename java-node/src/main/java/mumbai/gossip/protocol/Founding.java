@@ -88,6 +88,11 @@ final class Founding {
         return node.members.awaitedBy(member) == null && !isMute(member);
     }
 
+    /** Sorts the members with the store first, and the mute ones last. */
+    Comparator<String> partnerOrder() {
+        return Comparator.comparing(this::isMute).thenComparing(member -> !offersStore(member));
+    }
+
     /** Returns whether this node lacks the store, and no live member offers it. */
     boolean isStranded() {
         return !node.hasStore() && node.members.live().stream().noneMatch(member -> offersStore(member.address));
