@@ -17,13 +17,16 @@ fn a_seed_that_never_answers_is_a_warning() {
     let seed = silent.local_addr().unwrap().to_string();
     let mut process = Process::start(&["--seed", &seed, "--log-format", "json", "--log=warn"]);
 
-    let line = process.log_lines().recv_timeout(DEADLINE).unwrap();
-    let line: Value = serde_json::from_str(&line).unwrap();
-    assert_eq!(line["level"], "warn", "{line}");
-    assert_eq!(line["node"], "b", "{line}");
-    let message = line["message"].as_str().unwrap();
-    assert!(message.starts_with(&format!("no answer from {seed}: check")), "{line}");
-    assert!(line["time"].as_str().unwrap().ends_with('Z'));
+    let lines = process.log_lines();
+    for expected in
+        [format!("waits for its seeds ({seed})"), format!("no answer from {seed}: check")]
+    {
+        let line: Value = serde_json::from_str(&lines.recv_timeout(DEADLINE).unwrap()).unwrap();
+        assert_eq!(line["level"], "warn", "{line}");
+        assert_eq!(line["node"], "b", "{line}");
+        assert!(line["message"].as_str().unwrap().contains(&expected), "{line}");
+        assert!(line["time"].as_str().unwrap().ends_with('Z'));
+    }
 }
 
 #[test]
