@@ -5,6 +5,8 @@ mod bursts;
 mod encryption;
 mod flushes;
 mod forgery;
+mod founding;
+mod histories;
 mod large_cluster;
 mod leases;
 mod load_waits;

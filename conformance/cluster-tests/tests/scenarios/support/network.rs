@@ -97,16 +97,16 @@ impl Network {
         self.request(node, body).unwrap();
     }
 
-    pub fn try_set(&mut self, node: usize, key: &str, value: Value) -> Result<(), Refusal> {
+    pub fn try_set(&mut self, node: impl Host, key: &str, value: Value) -> Result<(), Refusal> {
         self.request(node, json!({"op": "set", "key": key, "value": value}))
     }
 
-    pub fn set(&mut self, node: usize, key: &str, value: impl Into<Value>) {
+    pub fn set(&mut self, node: impl Host, key: &str, value: impl Into<Value>) {
         self.try_set(node, key, value.into()).unwrap();
     }
 
     /// Writes `count` numbered keys whose values have this many random hex digits.
-    pub fn write(&mut self, node: usize, prefix: &str, count: usize, digits: usize) {
+    pub fn write(&mut self, node: impl Host, prefix: &str, count: usize, digits: usize) {
         for number in 0..count {
             let digit = |_| char::from_digit(self.random.random_range(0..16), 16).unwrap();
             let value: String = (0..digits).map(digit).collect();
@@ -128,13 +128,13 @@ impl Network {
     }
 
     /// Gives a node the complete list of its seeds.
-    pub fn set_seeds(&mut self, node: usize, seeds: impl IntoIterator<Item = usize>) {
-        let seeds = Vec::from_iter(seeds.into_iter().map(host));
+    pub fn set_seeds(&mut self, node: impl Host, seeds: impl IntoIterator<Item: Host>) {
+        let seeds = Vec::from_iter(seeds.into_iter().map(Host::address));
         self.call_privately(node, json!({"call": "setSeeds", "seeds": seeds, "awaitsMore": false}));
     }
 
     /// Begins a library's stop with this timeout, or the default stop.
-    pub fn begin_stop(&mut self, node: usize, timeout: Option<u64>) {
+    pub fn begin_stop(&mut self, node: impl Host, timeout: Option<u64>) {
         self.call_privately(node, json!({"call": "stop", "timeout": timeout}));
     }
 
