@@ -60,11 +60,18 @@ class Site:
         return f"http://127.0.0.1:{self.agents[agent][1]}{path}"
 
     def start_agent(self, number: int, *options: str) -> None:
-        (udp, http), (other, _) = self.agents[number], self.agents[0 if number else 1]
-        self.start(
-            f"agent-{number}", self.node, "run", f"--id=agent-{number}", f"--port={udp}", f"--seed=127.0.0.1:{other}",
-            f"--http={http}", f"--dns={self.dns[number]}", *options,
-        )  # fmt: skip
+        """Starts an agent whose seed is agent 0. The seed of agent 0 is agent 1, but only after a restart."""
+        name = f"agent-{number}"
+        udp, http = self.agents[number]
+        command = [self.node, "run", f"--id={name}", f"--port={udp}", f"--http={http}", f"--dns={self.dns[number]}"]
+        command += options
+        seed_port, _ = self.agents[0 if number else 1]
+        with_seed = [*command, f"--seed=127.0.0.1:{seed_port}"]
+
+        # Two seeds that name each other would take six seconds to start the cluster.
+        is_first = number == 0 and name not in self.processes
+        self.start(name, *(command if is_first else with_seed))
+        self.commands[name] = with_seed
 
     def keys(self, agent: int) -> dict[str, str]:
         found: dict[str, str] = json.loads(get(self.url(agent, "/keys?prefix=api/")))
