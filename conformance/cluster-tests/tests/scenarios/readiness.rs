@@ -146,6 +146,39 @@ fn a_partner_that_restarts_during_the_initial_sync_is_replaced(lineup: Lineup) {
     assert_ready_with_key_within(&mut net, 2_000);
 }
 
+/// Whether a message is the reader's request for the entries below this prefix.
+fn is_request_for(message: &Message, prefix: &str) -> bool {
+    is_sync_from(message, &[READER]) && message.data.prefix.as_deref() == Some(prefix)
+}
+
+#[scenario]
+fn an_exchange_begins_again_if_its_partner_gets_the_store_meanwhile(lineup: Lineup) {
+    let mut net = lineup.cluster(1);
+    net.set(OLDEST, "key", 1);
+    net.isolated = [host(OLDEST)].into();
+    net.join(EMPTY_SEED);
+    net.write(EMPTY_SEED, "own", 200, 400);
+
+    // The reader's exchange stalls at its last digit, until the seed says that it has the store.
+    net.omits = Some(|message| is_request_for(message, "f") || is_broadcast(message));
+    net.cut = |from, to| from == host(OLDEST) && to == host(READER);
+    net.start(READER, seeds([EMPTY_SEED]));
+    net.run(800);
+
+    net.omits = Some(|message| is_sync_from(message, &[READER]) || is_broadcast(message));
+    net.isolated.clear();
+    net.until(2_000, |net| net[EMPTY_SEED].has("key"));
+    net.run(400);
+
+    // That exchange could now finish, but no other can begin.
+    net.omits = Some(|message| is_request_for(message, "") || is_broadcast(message));
+    net.run(2_500);
+    assert!(!net[READER].is_loaded());
+
+    net.omits = None;
+    assert_ready_with_key_within(&mut net, 5_000);
+}
+
 #[scenario]
 fn a_partner_that_leaves_is_replaced_only_after_the_suspect_timeout(lineup: Lineup) {
     let mut net = cluster(lineup);
