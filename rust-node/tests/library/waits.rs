@@ -1,9 +1,10 @@
 //! Calls that wait: reads on a loading node, and flushes.
 
 use std::fs::File;
+use std::net::UdpSocket;
 use std::time::{Duration, SystemTime};
 
-use mumbai_gossip::{FlushError, Node, NodeError};
+use mumbai_gossip::{Config, FlushError, Node, NodeError};
 use serde_json::json;
 
 use crate::saved_state::{builder, write_old_state};
@@ -59,7 +60,28 @@ async fn a_node_that_never_loads_fails_only_the_calls_that_depend_on_a_missing_k
 
     node.try_set("k", json!(1)).await.unwrap();
     assert_eq!(node.get("k").await, Ok(Some(json!(1))));
+
+    // Once ready, the node reports its keys again, even more than a subscription holds.
+    let mut changes = node.watch_keys("").limit(1);
+    drop(silent);
+    let _seed = Node::start(Config::new("seed", seed)).await.unwrap();
+    soon(node.loaded()).await.unwrap();
     node.kill().await;
+    for key in ["k", "unsent"] {
+        assert_eq!(changes.next().await.unwrap().unwrap().key, key);
+    }
+}
+
+#[tokio::test]
+async fn a_seed_that_reaches_the_own_socket_is_the_node_itself() {
+    for own in ["localhost", "127.0.0.1"] {
+        let listen = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        // As behind a port mapping, the node advertises an address that none of its seeds has.
+        let config = Config::new("a", "127.0.0.1:9".parse().unwrap());
+        let node = Node::builder(config).listen(listen).seed(format!("{own}:{}", listen.port()));
+        let node = node.start().await.unwrap();
+        assert_eq!(soon(node.get("k")).await, Ok(None), "{own}");
+    }
 }
 
 #[tokio::test]
