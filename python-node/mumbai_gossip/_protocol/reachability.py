@@ -50,6 +50,10 @@ class Reachability:
             return WarningKind.SYNC_STALLED
         return None
 
+    def expect_seeds(self, mono: Mono) -> None:
+        """Schedules a first report for the seeds of a node that had none."""
+        self._next_seed_report = mono + _FIRST_SEED_REPORT_MS
+
     def take_seed_report(self, mono: Mono, *, has_joined: bool) -> bool:
         """Returns whether a report of silent seeds is due, and if so schedules the next report."""
         if mono < self._next_seed_report:
