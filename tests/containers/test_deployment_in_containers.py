@@ -144,7 +144,20 @@ def copy_compose_file_and_create_key(engine: Engine) -> None:
     engine.shell("\n".join(re.findall(r"^#   (?:sudo )?(.*deploy/keys.*)", text, re.MULTILINE)))
 
 
-def compose_survives_a_restart_and_a_crash(engine: Engine, context: Path) -> None:
+def crash(engine: Engine, *services: str) -> None:
+    """Kills these nodes at once, and waits until the engine has restarted them."""
+    containers = " ".join(map(container, services))
+
+    def processes() -> list[str]:
+        return engine.shell(f"podman inspect --format '{{{{.State.Pid}}}}' {containers}").split()
+
+    # The engine does not restart a container that it has killed itself.
+    crashed = processes()
+    engine.shell(f"kill -KILL {' '.join(crashed)}")
+    wait_until("the engine restarts the nodes", lambda: {*crashed, "0"}.isdisjoint(processes()), PATIENCE)
+
+
+def compose_survives_restarts_and_crashes(engine: Engine, context: Path) -> None:
     engine.build(IMAGE, context)
     engine.serve_docker_clients()
     os.environ["MUMBAI_GOSSIP_HTTP_TOKEN"] = engine.shell("mumbai-gossip token")
@@ -160,24 +173,22 @@ def compose_survives_a_restart_and_a_crash(engine: Engine, context: Path) -> Non
     wait_for_cluster(engine, "restarted")
     engine.shell(f"podman exec {container('node-2')} mumbai-gossip get started/node-0")
 
-    def process() -> str:
-        return engine.shell(f"podman inspect --format '{{{{.State.Pid}}}}' {container('node-1')}").strip()
+    crash(engine, "node-1")
+    wait_for_cluster(engine, "one-crashed")
+    crash(engine, *SERVICES)
+    wait_for_cluster(engine, "all-crashed")
 
-    # The engine does not restart a container that it has killed itself.
-    crashed = process()
-    engine.shell(f"kill -KILL {crashed}")
-    wait_until("the engine restarts the node", lambda: process() not in (crashed, "0"), PATIENCE)
-    wait_for_cluster(engine, "recovered")
     for service in SERVICES:
+        engine.shell(f"podman exec {container(service)} mumbai-gossip get one-crashed/node-1")
         log = engine.shell(f"podman logs {container(service)}")
         assert "gossip is encrypted" in log
         assert "several addresses" not in log
 
 
-def test_compose_on_two_networks_survives_a_restart_and_a_crash(deployment: Path) -> None:
+def test_compose_on_two_networks_survives_restarts_and_crashes(deployment: Path) -> None:
     require("openssl")
     if not shutil.which("docker-compose"):
         require("docker")
         if os.system("docker compose version >/dev/null 2>&1"):
             pytest.skip("not installed: docker compose")
-    with_engine(compose_survives_a_restart_and_a_crash, deployment)
+    with_engine(compose_survives_restarts_and_crashes, deployment)
