@@ -1,12 +1,13 @@
 //! The second pass over a capture, which checks each datagram and collects the findings.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use serde_json::Value;
 
+use super::addresses::{Addresses, NodeKey};
 use super::capture::{Capture, CapturedDatagram};
 use super::entries::ObservedEntries;
 use super::hints::Traffic;
@@ -20,20 +21,11 @@ use crate::oracle::{
 use crate::spec::requirements::RequirementId;
 use crate::verdict::Violation;
 
-/// Identifies a node. Several hosts can claim one address.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct NodeKey {
-    /// The address that the node names in its messages.
-    address: SocketAddr,
-    /// The host that the node sends from.
-    host: IpAddr,
-}
-
-impl NodeKey {
-    /// Returns the key of a node that sends from the host that it names.
-    fn at(address: SocketAddr) -> Self {
-        Self { address, host: address.ip() }
-    }
+/// The source and the destination of a datagram, as the capture has them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Route {
+    from: SocketAddr,
+    to: SocketAddr,
 }
 
 #[derive(PartialEq, Eq, Hash)]
@@ -44,7 +36,8 @@ struct Probe {
 }
 
 /// Checks the datagrams of a capture, in their order.
-pub(super) struct CaptureChecker {
+pub(super) struct CaptureChecker<'a> {
+    addresses: &'a Addresses,
     /// The Unix time of the capture's earliest packet.
     start: Duration,
     max_packet_size: usize,
@@ -58,15 +51,20 @@ pub(super) struct CaptureChecker {
     entries: BTreeMap<String, ObservedEntries>,
     statistics: Statistics,
     pub(super) traffic: Traffic,
-    /// The fingerprints of all messages so far, except PONGs.
-    seen: HashSet<u64>,
+    /// The routes of all messages so far, by the fingerprint of their bytes.
+    seen: HashMap<u64, Vec<Route>>,
     /// Probes that their receiver must reject, each with the reason.
     rejected: HashMap<Probe, &'static str>,
 }
 
-impl CaptureChecker {
-    pub(super) fn new(capture: &Capture, summary: &CaptureSummary, max_packet_size: usize) -> Self {
+impl<'a> CaptureChecker<'a> {
+    pub(super) fn new(
+        capture: &Capture,
+        summary: &'a CaptureSummary,
+        max_packet_size: usize,
+    ) -> Self {
         Self {
+            addresses: &summary.addresses,
             start: capture.start,
             max_packet_size,
             // Timers are not exact, and the real interval can be a little shorter.
@@ -81,42 +79,42 @@ impl CaptureChecker {
                 max_packet_size,
             ),
             traffic: Traffic::default(),
-            seen: HashSet::new(),
+            seen: HashMap::new(),
             rejected: HashMap::new(),
         }
     }
 
     /// Checks a valid message, and reports the first violation in it.
-    pub(super) fn check_message(&mut self, datagram: &CapturedDatagram, message: &Message) {
-        // The network can repeat a datagram so late that the capture has it twice.
-        if !message.kind.is_pong() {
-            let is_first_copy = self.seen.insert(fingerprint(datagram));
-            if !is_first_copy {
-                return;
-            }
+    pub(super) fn check_message(&mut self, captured: &CapturedDatagram, message: &Message) {
+        let is_first_copy = self.note_route(captured, message);
+        if !is_first_copy {
+            return;
         }
+
+        let key = self.addresses.sender(captured, message);
+        let receiver = self.addresses.receiver(captured, message);
+        let named = key.address;
+        let datagram = &CapturedDatagram { from: named, to: receiver.address, ..captured.clone() };
 
         let text = |name: &str| message[name].as_str().unwrap_or_default().to_owned();
         let updated = message["updated"].as_u64().unwrap_or_default();
         let cluster = text("cluster");
-        let named = text("address").parse().unwrap_or(datagram.from);
         let sender = Sender {
             id: Some(text("senderId")),
-            address: Some(datagram.from.to_string()),
+            address: Some(named.to_string()),
             cluster: cluster.clone(),
             updated: Some(updated),
             ..self.unknown_sender(datagram)
         };
 
         // Check the message against the earlier messages of its sender.
-        let key = NodeKey { address: named, host: datagram.from.ip() };
         let interval = self.gossip_interval;
         let node = self.count_datagram(key, datagram);
         let has_changed = node.updated != Some(updated);
         if has_changed {
             node.note_change(&sender, interval);
         }
-        let checked = node.check_sent(datagram, message, sender);
+        let checked = node.check_sent(datagram, captured.from, message, sender);
 
         // Check it against what the rest of the cluster has sent.
         let entries = self.entries.entry(cluster).or_default();
@@ -132,15 +130,38 @@ impl CaptureChecker {
         }
 
         // Record it for the statistics, for the hints, and for the checks of its receiver.
-        if named == datagram.from {
+        if self.addresses.is_recognized(named) {
             self.statistics.record_message(datagram, message);
         }
         self.traffic.record_message(datagram, message);
-        if let Some(receiver) = self.nodes.get_mut(&NodeKey::at(datagram.to)) {
+        if let Some(receiver) = self.nodes.get_mut(&receiver) {
             for _ in 0..=datagram.copies {
                 receiver.checker.received_message(datagram.from, message);
             }
         }
+    }
+
+    /// Notes the route of a message, and returns whether the message is more than a copy of an
+    /// earlier one.
+    fn note_route(&mut self, captured: &CapturedDatagram, message: &Message) -> bool {
+        let route = Route { from: captured.from, to: captured.to };
+        let is_original = |earlier: &Route| {
+            if *earlier == route {
+                // The network can repeat a datagram so late that the capture has it twice.
+                return !message.kind.is_pong();
+            }
+            // A capture can have a datagram from both sides of NAT. The reader has merged such copies
+            // only if they share an IP identification, which IPv6 lacks and a proxy replaces.
+            earlier.to == route.to
+                || [earlier.to, route.to].into_iter().any(|to| self.addresses.is_translated(to))
+        };
+
+        let routes = self.seen.entry(fingerprint(&captured.payload)).or_default();
+        let is_first_copy = !routes.iter().any(is_original);
+        if is_first_copy && !routes.contains(&route) {
+            routes.push(route);
+        }
+        is_first_copy
     }
 
     /// Returns a violation if this message answers a probe that its receiver had to reject.
@@ -158,7 +179,11 @@ impl CaptureChecker {
     }
 
     /// Checks a datagram that receivers must reject.
-    pub(super) fn check_invalid(&mut self, datagram: &CapturedDatagram) {
+    pub(super) fn check_invalid(&mut self, captured: &CapturedDatagram) {
+        let key = self.addresses.node_at(captured.from);
+        let to = self.addresses.node_at(captured.to).address;
+        let datagram = &CapturedDatagram { from: key.address, to, ..captured.clone() };
+
         self.statistics.record_invalid(datagram);
         if let Decoded::Rejected { reason } = decode(&datagram.payload)
             && let Some(ping_id) = ping_id(&datagram.payload)
@@ -166,7 +191,6 @@ impl CaptureChecker {
             self.rejected.insert(Probe { from: datagram.from, to: datagram.to, ping_id }, reason);
         }
 
-        let key = NodeKey::at(datagram.from);
         let sender = self.unknown_sender(datagram);
         let node = self.count_datagram(key, datagram);
         if node.id.is_empty()
@@ -179,6 +203,11 @@ impl CaptureChecker {
         if let Err(violation) = check_datagram(&datagram.payload, &sender, None) {
             self.add(key, ObservedViolation::new(datagram, violation));
         }
+    }
+
+    /// Notes a datagram of another protocol.
+    pub(super) fn note_other(&mut self, captured: &CapturedDatagram) {
+        self.traffic.record_other(captured.from, self.addresses.node_at(captured.to).address);
     }
 
     /// Returns what can be assumed about the sender of any datagram.
@@ -214,9 +243,10 @@ impl CaptureChecker {
     /// Adds the findings of the statistical checks.
     pub(super) fn add_statistics(&mut self) {
         for (address, finding) in std::mem::take(&mut self.statistics).findings() {
-            let key = NodeKey::at(address);
+            let key = self.addresses.node_at(address);
             let is_known = self.findings.contains_key(&(key, finding.violation.requirement));
-            if self.nodes.contains_key(&key) && !is_known {
+            let is_checked = self.nodes.contains_key(&key) && self.addresses.is_recognized(address);
+            if is_checked && !is_known {
                 self.add(key, finding);
             }
         }
@@ -268,10 +298,11 @@ impl ObservedNode {
         self.checker = TrafficChecker::of_part(sender.clone(), gossip_interval);
     }
 
-    /// Notes a message of this node, and checks its datagram.
+    /// Notes a message of this node, and checks its datagram, which came from `source`.
     fn check_sent(
         &mut self,
         datagram: &CapturedDatagram,
+        source: SocketAddr,
         message: &Message,
         sender: Sender,
     ) -> Result<(), Violation> {
@@ -285,15 +316,15 @@ impl ObservedNode {
             self.checker.leaves();
         }
 
-        if self.address == datagram.from {
-            self.checker.sent(datagram.to, &datagram.payload, self.elapsed, None).map(drop)
-        } else if Extensions::of_datagram(&datagram.payload).run.is_some() {
-            // A node with the profile `networks` may be behind NAT (chapter 17).
-            self.translated_source = Some(datagram.from);
-            check_datagram(&datagram.payload, &Sender { address: None, ..sender }, None).map(drop)
-        } else {
-            check_datagram(&datagram.payload, &sender, None).map(drop)
+        if source != self.address {
+            // Only a node with the profile `networks` may be behind NAT (chapter 17).
+            if Extensions::of_datagram(&datagram.payload).run.is_none() {
+                let sender = Sender { address: Some(source.to_string()), ..sender };
+                return check_datagram(&datagram.payload, &sender, None).map(drop);
+            }
+            self.translated_source = Some(source);
         }
+        self.checker.sent(datagram.to, &datagram.payload, self.elapsed, None).map(drop)
     }
 
     /// Updates `clock` and `elapsed` with a message that was captured at this Unix time.
@@ -312,9 +343,9 @@ impl ObservedNode {
     }
 }
 
-fn fingerprint(datagram: &CapturedDatagram) -> u64 {
+fn fingerprint(payload: &[u8]) -> u64 {
     let mut hasher = DefaultHasher::new();
-    (datagram.from, datagram.to, &datagram.payload).hash(&mut hasher);
+    payload.hash(&mut hasher);
     hasher.finish()
 }
 

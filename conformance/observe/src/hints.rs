@@ -48,7 +48,7 @@ pub(super) struct Traffic {
 
 impl Traffic {
     pub(super) fn record_message(&mut self, datagram: &CapturedDatagram, message: &Message) {
-        self.count(datagram, |sent| {
+        self.count(datagram.from, datagram.to, |sent| {
             sent.all += 1;
             match message.kind {
                 MessageKind::Ping => sent.pings += 1,
@@ -67,14 +67,14 @@ impl Traffic {
         }
     }
 
-    pub(super) fn record_other(&mut self, datagram: &CapturedDatagram) {
-        self.count(datagram, |sent| sent.others += 1);
+    pub(super) fn record_other(&mut self, from: SocketAddr, to: SocketAddr) {
+        self.count(from, to, |sent| sent.others += 1);
     }
 
-    fn count(&mut self, datagram: &CapturedDatagram, add: impl Fn(&mut SentCounts)) {
-        add(self.pairs.entry((datagram.from, datagram.to)).or_default());
-        add(self.sources.entry(datagram.from).or_default());
-        add(self.targets.entry(datagram.to).or_default());
+    fn count(&mut self, from: SocketAddr, to: SocketAddr, add: impl Fn(&mut SentCounts)) {
+        add(self.pairs.entry((from, to)).or_default());
+        add(self.sources.entry(from).or_default());
+        add(self.targets.entry(to).or_default());
     }
 
     fn sent_by(&self, node: SocketAddr) -> SentCounts {
@@ -121,8 +121,10 @@ fn about_node(node: &ObservedNode, capture: &Capture, summary: &CaptureSummary) 
     }
 
     if let Some(source) = node.translated_source {
+        let is_recognized = summary.addresses.is_recognized(node.address);
+        let gap = if is_recognized { "" } else { "; its recurring behavior was not checked" };
         hints.push(format!(
-            "{name} sends from {source}; it is behind NAT, or violates MGP1-ENV-002"
+            "{name} sends from {source}; it is behind NAT, or violates MGP1-ENV-002{gap}"
         ));
     }
 

@@ -9,6 +9,7 @@
 //! draw their conclusions at the end.
 #![forbid(unsafe_code)]
 
+mod addresses;
 pub mod capture;
 mod checker;
 mod clocks;
@@ -142,7 +143,7 @@ pub fn observe(capture: &Capture, max_packet_size: usize) -> Observation {
             Content::Legacy => legacy.add(datagram.number),
             Content::Other => {
                 others.add(datagram.number);
-                checker.traffic.record_other(datagram);
+                checker.note_other(datagram);
             }
         }
     }

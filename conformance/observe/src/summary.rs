@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, HashSet};
 use std::net::SocketAddr;
 
+use super::addresses::{Addresses, named_in};
 use super::capture::Capture;
 use super::content::{Content, content};
-use crate::oracle::MessageKind;
+use crate::oracle::{Message, MessageKind};
 use crate::spec::parameters;
 
 /// The number of gaps between GOSSIPs that an estimate of the interval needs.
@@ -18,6 +19,7 @@ const MIN_SHORT_GAPS: usize = 20;
 pub(super) struct CaptureSummary {
     /// Addresses that send messages.
     pub(super) sources: HashSet<SocketAddr>,
+    pub(super) addresses: Addresses,
     /// The median time between the GOSSIPs of each node whose traffic the capture has, in
     /// milliseconds.
     pub(super) intervals: BTreeMap<SocketAddr, u64>,
@@ -31,11 +33,23 @@ pub(super) struct CaptureSummary {
 /// The GOSSIPs with a `pingId` that one node has sent, which is one in each round.
 #[derive(Default)]
 struct Rounds {
+    /// The `timestamp` and `pingId` of each probe so far.
+    probes: HashSet<(u64, String)>,
     timestamps: Vec<u64>,
     targets: HashSet<SocketAddr>,
 }
 
 impl Rounds {
+    fn add(&mut self, to: SocketAddr, probe: &Message) {
+        let timestamp = probe["timestamp"].as_u64().unwrap_or_default();
+        // A capture can have a probe from both sides of NAT.
+        let is_new = self.probes.insert((timestamp, probe["data"]["pingId"].to_string()));
+        if is_new {
+            self.timestamps.push(timestamp);
+            self.targets.insert(to);
+        }
+    }
+
     /// Returns the milliseconds between consecutive rounds, the shortest first.
     fn sorted_gaps(&self) -> Vec<u64> {
         let pairs = self.timestamps.array_windows();
@@ -48,15 +62,16 @@ impl Rounds {
 impl CaptureSummary {
     pub(super) fn of(capture: &Capture) -> Self {
         let mut sources = HashSet::new();
+        let mut addresses = Addresses::default();
         let mut rounds_by_node: BTreeMap<SocketAddr, Rounds> = BTreeMap::new();
         for datagram in &capture.datagrams {
             let content = content(datagram, |_| false);
-            if let Content::Message(message) = &content
-                && message.kind == MessageKind::GossipProbe
-            {
-                let rounds = rounds_by_node.entry(datagram.from).or_default();
-                rounds.timestamps.push(message["timestamp"].as_u64().unwrap_or_default());
-                rounds.targets.insert(datagram.to);
+            if let Content::Message(message) = &content {
+                addresses.add(datagram, message);
+                if message.kind == MessageKind::GossipProbe {
+                    let rounds = rounds_by_node.entry(named_in(message, datagram)).or_default();
+                    rounds.add(datagram.to, message);
+                }
             }
             if matches!(content, Content::Message(_) | Content::Invalid) {
                 sources.insert(datagram.from);
@@ -84,6 +99,7 @@ impl CaptureSummary {
         let default = parameters::default("gossipInterval");
         Self {
             sources,
+            addresses,
             gossip_interval: short_gaps.into_iter().min().unwrap_or_default(),
             usual_interval: median(intervals.values().copied().collect()).unwrap_or(default),
             intervals,

@@ -139,7 +139,7 @@ impl Statistics {
         self.unreadable.insert(datagram.from);
     }
 
-    /// Notes a message that comes from the address that it names.
+    /// Notes a message, whose datagram has the addresses that its two nodes name.
     pub(super) fn record_message(&mut self, datagram: &CapturedDatagram, message: &Message) {
         let message = &ObservedMessage::new(datagram, message);
         let node = self.nodes.entry(message.datagram.from).or_default();

@@ -531,12 +531,69 @@ fn a_short_ping_id_and_an_empty_local_data_in_its_answer_are_no_violations() {
     assert_eq!(broken(&[sent(0, 1, 2, "PING", json!({"pingId": "short"})), answer]), []);
 }
 
+/// The traffic of p1 with p2 and p3, where p1 is in a container with a published port. Its
+/// datagrams to p2 leave its host from another port. `sides` are the sides of NAT that are captured.
+fn behind_a_published_port(sides: &[Side]) -> Vec<Sent> {
+    const IN_CONTAINER: u16 = 100;
+    const OTHER_PORT: u16 = 101;
+
+    let mut random = Stream::new(1, "rounds");
+    let mut messages = Vec::new();
+    for round in 0..30 {
+        let peer = 2 + random.below(2) as u16;
+        let at = round * 1_000 + u64::from(random.below(100));
+        for (prober, target) in [(1, peer), (peer, 1)] {
+            let id = format!("{:08x}{:08x}", random.below(u32::MAX), random.below(u32::MAX));
+            messages.push(sent(at, prober, target, "GOSSIP", json!({"pingId": id})));
+            messages.push(sent(at + 1, target, prober, "PONG", json!({"pingId": id})));
+        }
+    }
+
+    let mut captured = Vec::new();
+    for Sent { at, from, to, mut message } in messages {
+        message["run"] = json!(format!("run-of-the-node-{from}"));
+        let is_translated = (from, to) == (1, 2) || (from == 2 && message["type"] == "PONG");
+        for side in sides {
+            let seen = |port| match (port, side) {
+                (1, Side::Container) => IN_CONTAINER,
+                (1, Side::Network) if is_translated => OTHER_PORT,
+                _ => port,
+            };
+            captured.push(Sent { at, from: seen(from), to: seen(to), message: message.clone() });
+        }
+    }
+    captured
+}
+
+#[derive(Debug)]
+enum Side {
+    Container,
+    Network,
+}
+
 #[test]
-fn a_node_with_a_run_may_be_behind_nat() {
-    let mut translated = sent(0, 2, 1, "PING", json!({"pingId": "the-first-probe"}));
-    translated.message["address"] = json!("127.0.0.1:3");
-    translated.message["run"] = json!("run-of-the-node");
-    assert_eq!(broken(&[translated]), []);
+fn a_node_behind_nat_is_known_by_the_address_that_it_names() {
+    use Side::{Container, Network};
+
+    for sides in [&[Network][..], &[Container], &[Container, Network], &[Network, Container]] {
+        let mut messages = behind_a_published_port(sides);
+        let Observation { nodes, findings, hints, .. } = observed(&messages);
+        let addresses = Vec::from_iter(nodes.iter().map(|observed| observed.address));
+        assert_eq!(addresses, [node(1), node(2), node(3)], "{sides:?}");
+        assert_eq!(nodes[0].datagrams, 60, "{sides:?}");
+        assert_eq!(findings, [], "{sides:?}");
+        assert_eq!(hints.len(), 1, "{sides:?}: {hints:#?}");
+        assert!(hints[0].ends_with("behind NAT, or violates MGP1-ENV-002"), "{sides:?}: {hints:?}");
+
+        // The checks of a conversation apply to that node too.
+        for Sent { message, .. } in &mut messages {
+            if message["senderId"] == "p1" && message["type"] == "GOSSIP" {
+                message["data"]["pingId"] = json!("always-the-same");
+            }
+        }
+        let violation = ("p1 127.0.0.1:1".to_owned(), "MGP1-ENV-007");
+        assert!(broken(&messages).contains(&violation), "{sides:?}");
+    }
 }
 
 #[test]
