@@ -18,6 +18,7 @@
 mod checks;
 mod config;
 mod duty;
+mod few;
 mod finding;
 mod freedoms;
 pub mod history;

@@ -1,5 +1,6 @@
 //! Chapter 21: what an archived tombstone does to received entries and to local writes.
 
+use crate::model::few::Few;
 use crate::model::finding::Checked;
 use crate::model::ledger::{Ledger, require};
 use crate::model::observation::Sent;
@@ -30,7 +31,7 @@ pub fn replies(ledger: &Ledger, node: &Node, to: &str, sent: &[Sent]) -> Checked
 
         let entries = reply.into_iter().flat_map(|reply| reply.message.entries.values());
         let others = entries.filter(|entry| !node.archive.may_reply_with(entry));
-        let others = Vec::from_iter(others.map(|entry| &*entry.key));
+        let others = Few::of(others.map(|entry| &*entry.key));
         let may_be_broadcast = node.gossip.may_broadcast(tombstone);
         require!(ledger, "ARC-002/reply" => others.is_empty() || may_be_broadcast,
             expected "no other entries in the reply with {tombstone} for {key:?}",

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::leases;
 use crate::MessageKind;
 use crate::model::duty::Duty;
+use crate::model::few::Few;
 use crate::model::finding::{Check, Checked, Name};
 use crate::model::freedoms::{
     ANY_SELECTION, COLLECT_ENTRIES, LATE_STATE, OLD_VERSIONS, OMIT_EXPIRED, RANDOM_NEIGHBORS,
@@ -24,6 +25,8 @@ use crate::model::time::{NEVER, Span, TENTH, Time};
 
 /// The check that a message from another source address does not make a heartbeat younger.
 const RELOCATED_AGE: Name = "NET-004/age";
+/// The check of the members to which a broadcast goes.
+const TARGETS: Name = "DIS-003/targets";
 /// An entry is recent for this many `gossipInterval`s.
 const RECENT_INTERVALS: Time = 3;
 /// A broadcast goes to this many members on each side of the node in the ring.
@@ -218,7 +221,7 @@ fn all_recent_entries(ledger: &Ledger, node: &Node, message: &Message, is_answer
     let has_loser = missing.iter().any(|entry| message.entries.contains_key(&*entry.key));
     let may_lack_room = ANY_SELECTION.allows(!all_fit && !one_fits && !has_loser);
 
-    let keys = Vec::from_iter(missing.iter().map(|entry| &*entry.key));
+    let keys = Few::of(missing.iter().map(|entry| &*entry.key));
     let room = if has_loser { "an older version of one" } else { "room for more" };
     let name = if is_answer { "LIV-002/recent" } else { "DIS-002/recent" };
     require!(ledger, name => missing.is_empty() || may_lack_room,
@@ -262,19 +265,22 @@ fn broadcast_entry(ledger: &Ledger, node: &Node, entry: &Stored, targets: &[&Str
     require!(ledger, name => node.gossip.may_broadcast(entry) || may_repeat,
         expected "broadcasts of new entries only", got "{key:?} with {entry}");
 
-    let live = Vec::from_iter(node.members.live().map(|(address, _)| address));
+    let Some(mistake) = wrong_targets(node, targets, node.members.list()) else {
+        ledger.reach(TARGETS);
+        return Ok(());
+    };
+    let is_right = |members: &&List| wrong_targets(node, targets, members).is_none();
     let fanout = node.config().fanout;
-    require!(ledger, "DIS-003/targets" =>
-        node.members.both().iter().any(|list| are_targets(node, targets, list)),
-        expected "{key:?} to go once to the neighbors and to `fanout` random members of {live:?}",
-        got "{targets:?}",
-        because "`fanout` is {fanout}, and the neighbors are the two members on each side of the \
-            node in the order of (id, address)");
+    require!(ledger, TARGETS => node.members.both().iter().any(is_right),
+        expected "one broadcast to each neighbor and to `fanout` random members, for {key:?}",
+        got "{mistake}",
+        because "`fanout` is {fanout}, and the neighbors are the two live members on each side of \
+            the node in the order of (id, address)");
     Ok(())
 }
 
-/// Whether a node with these members can choose these targets for a broadcast.
-fn are_targets(node: &Node, targets: &[&String], members: &List) -> bool {
+/// Says why a node with these members cannot choose these targets for a broadcast, if it cannot.
+fn wrong_targets(node: &Node, targets: &[&String], members: &List) -> Option<String> {
     let config = node.config();
     let own = (&config.id, &config.address);
     let live = members.iter().filter(|(_, member)| member.is_live());
@@ -285,14 +291,28 @@ fn are_targets(node: &Node, targets: &[&String], members: &List) -> bool {
     let count = ring.len();
     let least = RANDOM_NEIGHBORS.allows(config.fanout.min(count));
     let most = config.fanout + 2 * NEIGHBORS_PER_SIDE;
-    let is_needed = |place: usize| {
-        count < most || place < NEIGHBORS_PER_SIDE || place >= count - NEIGHBORS_PER_SIDE
-    };
+    let is_neighbor =
+        |place: &usize| *place < NEIGHBORS_PER_SIDE || *place + NEIGHBORS_PER_SIDE >= count;
+    let missed = Vec::from_iter((0..count).filter(|place| !targets.contains(&ring[*place].1)));
+    let describe = |place: &usize| format!("{} (id {:?})", ring[*place].1, ring[*place].0);
 
-    let distinct = BTreeSet::from_iter(targets.iter().copied());
-    distinct.len() == targets.len()
-        && (least..=most).contains(&targets.len())
-        && (0..count).all(|place| !is_needed(place) || distinct.contains(ring[place].1))
+    let neighbors = Few::of(missed.iter().copied().filter(is_neighbor).map(|it| describe(&it)));
+    let is_repeated = |(index, target): &(usize, &&String)| targets[..*index].contains(target);
+    let repeated = Few::of(targets.iter().enumerate().filter(is_repeated).map(|(_, to)| to));
+    let sent = targets.len();
+
+    if !neighbors.is_empty() {
+        Some(format!("one to {sent} of {count} live members, but not to the neighbor {neighbors}"))
+    } else if count < most && !missed.is_empty() {
+        let missed = Few::of(missed.iter().map(describe));
+        Some(format!("none to {missed}, although there are only {count} live members"))
+    } else if !repeated.is_empty() {
+        Some(format!("more than one to {repeated}"))
+    } else if !(least..=most).contains(&sent) {
+        Some(format!("one to {sent} members, instead of {least} to {most}"))
+    } else {
+        None
+    }
 }
 
 /// Checks what is still queued after a broadcast whose first datagram has the message `first`.
@@ -303,7 +323,7 @@ pub fn queue_after(
     first: &Message,
 ) -> Checked {
     let left_out = node.gossip.due().filter(|(_, since)| *since < node.now());
-    let left_out = Vec::from_iter(left_out.map(|(key, _)| key));
+    let left_out = Few::of(left_out.map(|(key, _)| key));
 
     // The writes that a leaving node broadcasts again take room too.
     let queued = node.store.entries().values().filter(|entry| {

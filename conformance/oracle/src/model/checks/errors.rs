@@ -93,14 +93,16 @@ pub fn skipped(ledger: &Ledger, wanted: &[(String, String)], response: &Response
         .filter(|(_, reason)| *reason != "entry.capacity")
         .collect();
 
-    for item @ (_, reason) in wanted.union(&actual) {
+    for item @ (item_name, reason) in wanted.union(&actual) {
         let name = match *reason {
             "entry.future" => "STO-007/skips",
             "entry.expired" => "STO-010/skips",
             _ => "MSG-002/skips",
         };
-        require!(ledger, name => wanted.contains(item) == actual.contains(item),
-            expected "the skipped items {wanted:?}", got "{actual:?}");
+        require!(ledger, name => actual.contains(item),
+            expected "{item_name:?} to be skipped with {reason}", got "no such item in `skipped`");
+        require!(ledger, name => wanted.contains(item),
+            expected "{item_name:?} not to be skipped with {reason}", got "that item in `skipped`");
     }
     Ok(())
 }

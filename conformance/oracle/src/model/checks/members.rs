@@ -8,6 +8,7 @@ use super::{dissemination, leases, networks};
 use crate::canonical;
 use crate::model::config::Config;
 use crate::model::duty::Duty;
+use crate::model::few::Few;
 use crate::model::finding::{Checked, Finding, Name};
 use crate::model::freedoms::{
     ANY_DEAD_MEMBER, ANY_LOST_ADDRESS, LATE_STATE, MESSAGES_BEFORE_LEAVING, OMIT_HEARTBEATS,
@@ -295,17 +296,16 @@ pub fn leaving(ledger: &Ledger, node: &Node, sent: &[Sent]) -> Checked {
 
     let actual: BTreeSet<&String> = last.iter().map(|sent| &sent.to).collect();
     let wanted: BTreeSet<&String> = node.members.live().map(|(address, _)| address).collect();
-    let is_told =
-        |(address, member): (_, &Member)| actual.contains(address) || member.may_die(&node.me);
-    let is_right = actual.is_subset(&wanted) && node.members.live().all(is_told);
+    let is_missed =
+        |(address, member): &(_, &Member)| !actual.contains(address) && !member.may_die(&node.me);
+    let missed = Few::of(node.members.live().filter(is_missed).map(|(address, _)| address));
+    let surplus = Few::of(actual.difference(&wanted));
 
     let live = wanted.len();
-    let told = actual.len();
-    let wrong = Vec::from_iter(wanted.symmetric_difference(&actual));
-    require!(ledger, "LIV-019/members" => is_right,
-        expected "a MEMBERSHIP message to each of the {live} live members",
-        got "messages to {told} addresses; missing or surplus: {wrong:?}",
-        because "the members that are not DEAD are {wanted:?}");
+    require!(ledger, "LIV-019/members" => missed.is_empty(),
+        expected "a MEMBERSHIP message to each of the {live} live members", got "none to {missed}");
+    require!(ledger, "LIV-019/members" => surplus.is_empty(),
+        expected "MEMBERSHIP messages only to live members", got "one to {surplus}");
     Ok(())
 }
 
