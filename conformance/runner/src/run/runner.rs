@@ -43,9 +43,9 @@ pub fn run(
     // Measure the load before the test cases add to it.
     let slowdown = if starts_nodes { slowdown() } else { 1 };
 
-    // The cases over UDP mostly wait, so the CPUs would idle if every implementation ended with them.
-    // With two adapters, `run_one` starts with those cases instead. Only the last implementation is
-    // sure to get two, because the nodes of several implementations would overload a small machine.
+    // The cases about default intervals only wait, so the CPUs would idle if every implementation
+    // ended with them. With two adapters, `run_one` starts those cases early. Only the last
+    // implementation is sure to get two, because more processes would overload a small machine.
     let last = implementations.iter().rfind(|node| node.offers(Needs::Wire));
     let parts = in_parallel(&prepared, jobs, |(implementation, prepared)| {
         let is_last = last.is_some_and(|last| std::ptr::eq(last, *implementation));

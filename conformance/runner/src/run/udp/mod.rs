@@ -13,7 +13,7 @@ mod timelines;
 mod transcript;
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock, mpsc};
+use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -93,11 +93,10 @@ impl<'a> UdpSession<'a> {
         }
     }
 
-    /// Runs a batch of test cases on new nodes. Calls `work` between the Rust cases and the
-    /// timelines.
+    /// Runs a batch of test cases on new nodes. Calls `work` right after the basic cases.
     ///
     /// The CPU load of `work` and of the timelines would disturb most Rust cases, but not those
-    /// that only watch slow timers, so those may still be running.
+    /// that only watch slow timers, so those run beside both.
     pub(super) fn run(&mut self, cases: &[&Case], work: impl FnOnce()) {
         if cases.is_empty() || self.start_error.is_some() {
             return work();
@@ -185,12 +184,13 @@ impl<'a> UdpSession<'a> {
         let Self { implementation, progress, deadline, .. } = *self;
         let runner = CaseRunner::new(implementation, nodes);
         let jobs = Permits::new(implementation.options.limits.jobs);
-        let batch = Batch { session: self, runner, jobs, rust_cases: OnceLock::new() };
-        let played = batch.run_all(cases, nodes, work);
+        let batch = Batch { session: self, runner, jobs, slow_cases: OnceLock::new() };
+        let mut outcomes = batch.run_all(cases, nodes, work);
 
-        let Batch { runner, rust_cases, .. } = batch;
-        let mut outcomes = rust_cases.into_inner().unwrap_or_default();
-        outcomes.extend(played);
+        let Batch { runner, slow_cases, .. } = batch;
+        outcomes.extend(slow_cases.into_inner().unwrap_or_default());
+        // Reports keep the order of the suite, whichever case has started first.
+        outcomes.sort_by_cached_key(|outcome| cases.iter().position(|it| it.id == outcome.case));
 
         let has_time = deadline.is_none_or(|deadline| Instant::now() < deadline);
         if has_time && progress.needs_replay_commands() && implementation.target.is_none() {
@@ -278,45 +278,50 @@ struct Batch<'a> {
     runner: CaseRunner<'a>,
     /// Rust cases and timelines can run together, and `--jobs` limits their sum.
     jobs: Permits,
-    /// The outcomes of the Rust cases, once all of them have finished.
-    rust_cases: OnceLock<Vec<Outcome>>,
+    /// The outcomes of the cases that watch slow timers, once all of them have finished.
+    slow_cases: OnceLock<Vec<Outcome>>,
 }
 
 impl Batch<'_> {
-    /// Runs the Rust cases on another thread. Once the cases that are sensitive to load have
-    /// finished, calls `work` and plays the timelines. Returns the outcomes of the timelines.
+    /// Runs the basic cases, `work`, the other Rust cases and the timelines, in this order. Returns
+    /// all outcomes except those of [`Self::slow_cases`], which run on another thread.
     fn run_all(&self, cases: &[&Case], nodes: &Nodes, work: impl FnOnce()) -> Vec<Outcome> {
         let UdpSession { implementation, progress, deadline, .. } = *self.session;
-        let (timelines, rust_cases): (Vec<&Case>, Vec<&Case>) =
+        let (timelines, mut rust_cases): (Vec<&Case>, Vec<&Case>) =
             cases.iter().partition(|case| case.timeline().is_some());
         let counted = rust_cases.iter().filter(|case| progress.counts(&case.id)).count();
-        if counted > 0 {
-            let speed = describe_speed(&[implementation], nodes.slowdown());
-            progress.begin(&implementation.name, &format!("UDP{speed}"), counted);
+        let announce = || {
+            if counted > 0 {
+                let speed = describe_speed(&[implementation], nodes.slowdown());
+                progress.begin(&implementation.name, &format!("UDP{speed}"), counted);
+            }
+        };
+
+        let basic = Vec::from_iter(rust_cases.extract_if(.., |case| case.level == Level::Basic));
+        let slow = Vec::from_iter(rust_cases.extract_if(.., |case| case.watches_slow_timers));
+        if !basic.is_empty() {
+            announce();
         }
+        let mut outcomes = self.run_rust_cases(&basic);
 
-        let (sender, finished) = mpsc::channel();
         thread::scope(|scope| {
-            scope.spawn(|| {
-                // This thread owns the sender, so the channel closes when the Rust cases end.
-                let sender = sender;
-                let notify = |case: &Case| _ = sender.send(case.watches_slow_timers);
-                self.rust_cases.get_or_init(|| self.run_rust_cases(&rust_cases, &notify));
-            });
-
-            let sensitive = rust_cases.iter().filter(|case| !case.watches_slow_timers).count();
-            // The channel closes early if the batch runs out of time.
-            finished.iter().filter(|is_slow| !is_slow).take(sensitive).for_each(drop);
+            scope.spawn(|| self.slow_cases.get_or_init(|| self.run_rust_cases(&slow)));
             work();
+
+            if basic.is_empty() {
+                announce();
+            }
+            outcomes.extend(self.run_rust_cases(&rust_cases));
 
             if !timelines.is_empty() {
                 progress.begin(&implementation.name, "timelines over UDP", timelines.len());
             }
-            Schedule::new(self, &self.jobs, deadline).play(&timelines)
-        })
+            outcomes.extend(Schedule::new(self, &self.jobs, deadline).play(&timelines));
+        });
+        outcomes
     }
 
-    fn run_rust_cases(&self, cases: &[&Case], notify: &(dyn Fn(&Case) + Sync)) -> Vec<Outcome> {
+    fn run_rust_cases(&self, cases: &[&Case]) -> Vec<Outcome> {
         let UdpSession { implementation, progress, deadline, .. } = *self.session;
         let phase = |case: &&Case| match case.level {
             Level::Basic => Phase::Prerequisite,
@@ -337,7 +342,6 @@ impl Batch<'_> {
                 }
             };
             self.session.note(case, &outcome);
-            notify(case);
             outcome
         })
     }
@@ -377,7 +381,7 @@ impl TimelineRun for Batch<'_> {
             return None;
         }
         // The cases that check the defaults may still be running.
-        self.rust_cases.wait();
+        self.slow_cases.wait();
         self.other_default()
     }
 
