@@ -376,7 +376,7 @@ fn tags(implementation: &Implementation, case: &Case) -> Vec<&'static str> {
     if case.kind.is_golden_vector() {
         tags.push("golden fixtures");
     }
-    tags.push(case.needs.name());
+    tags.push(case.needs.route());
     tags
 }
 

@@ -51,7 +51,7 @@ pub(super) struct Options {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Kind {
     Codec,
-    Core,
+    StateMachine,
     Cluster,
     Model,
     Udp,
@@ -63,7 +63,7 @@ impl Kind {
         match case.needs {
             Needs::Codec => Self::Codec,
             Needs::Core if matches("MGP1-ERR-004/sequence*", &case.id) => Self::Model,
-            Needs::Core => Self::Core,
+            Needs::Core => Self::StateMachine,
             Needs::Cluster => Self::Cluster,
             Needs::Wire if case.timeline().is_some() => Self::UdpTimeline,
             Needs::Wire => Self::Udp,

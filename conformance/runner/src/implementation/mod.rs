@@ -59,7 +59,7 @@ pub enum Needs {
 }
 
 impl Needs {
-    /// Its name in reports.
+    /// Its name in JSON.
     pub fn name(self) -> &'static str {
         match self {
             Needs::Codec => "codec",
@@ -69,7 +69,7 @@ impl Needs {
         }
     }
 
-    /// Its name where readers also see profiles, so that `core` would pass for the profile.
+    /// Its name for readers, who would take `core` for the profile.
     pub fn route(self) -> &'static str {
         if self == Needs::Core { "state-machine" } else { self.name() }
     }

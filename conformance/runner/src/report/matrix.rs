@@ -252,7 +252,7 @@ fn group_table(
         colors.insert(line, row_colors);
         // A name with line breaks makes its row several lines high.
         line += implementation.split('\n').count();
-        let labels = [Cell::new(implementation), Cell::new(needs.name())];
+        let labels = [Cell::new(implementation), Cell::new(needs.route())];
         table.add_row(labels.into_iter().chain(cells));
     }
 
@@ -273,7 +273,7 @@ fn legend(shown: &[&Outcome]) -> Vec<String> {
             Needs::Cluster => "many nodes in virtual time",
             Needs::Wire => "a process over UDP",
         };
-        format!("{} = {meaning}", needs.name())
+        format!("{} = {meaning}", needs.route())
     };
     let groups = used_groups(shown).into_iter().map(|(code, name)| format!("{code} {name}"));
     vec![

@@ -41,7 +41,7 @@ pub fn render(results: &Results) -> String {
     text.push_str("  slowest cases\n");
     for outcome in slowest.into_iter().take(SLOWEST) {
         let took = outcome.took.as_secs_f64();
-        let through = outcome.needs.name();
+        let through = outcome.needs.route();
         let _ = writeln!(
             text,
             "    {took:>7.1} s  {} {through} {}",
