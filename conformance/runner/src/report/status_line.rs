@@ -1,23 +1,23 @@
-//! The line that says how far a run has got, and which test cases are slow. A terminal shows it all
-//! the time. A log file gets it at intervals, and names each slow case only once, because repeated
-//! names would bury the failures between them.
+//! The line that says how far a run has got, and which test cases hold it up. A terminal shows it
+//! all the time, and a log file gets it at intervals.
 //!
 //! There is no estimate of the remaining time, because a few cases take most of it, and which ones
 //! depends on the node.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::lock;
 
-/// The pause between two status lines in a log file, short enough to name a node that hangs.
+/// The pause between two status lines in a log file, short enough to show that the run is alive.
 const LOG_INTERVAL: Duration = Duration::from_secs(15);
 /// The line counts whole seconds.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
-/// With the timing placeholders, only a few test cases take this long on a correct node.
-const SLOW: Duration = Duration::from_secs(10);
+/// A test case is slow once no case has finished for this long. Even on a busy machine, a correct
+/// node finishes some case sooner, and a name would look like a warning.
+const SLOW: Duration = Duration::from_mins(1);
 /// The number of slow test cases that the line names. Hundreds of cases can run at once.
 const MAX_NAMED: usize = 3;
 
@@ -27,8 +27,7 @@ pub(super) struct StatusLine {
     counts: BTreeMap<String, CaseCount>,
     running: Vec<RunningCase>,
     logged: Instant,
-    /// The titles of the slow cases that a log file has named.
-    logged_titles: BTreeSet<String>,
+    last_finished: Instant,
 }
 
 struct CaseCount {
@@ -64,7 +63,7 @@ impl StatusLine {
             counts: BTreeMap::new(),
             running: Vec::new(),
             logged: Instant::now(),
-            logged_titles: BTreeSet::new(),
+            last_finished: Instant::now(),
         }
     }
 
@@ -77,6 +76,7 @@ impl StatusLine {
     }
 
     pub(super) fn count_finished(&mut self, implementation: &str) {
+        self.last_finished = Instant::now();
         if let Some(count) = self.counts.get_mut(implementation) {
             count.done += 1;
         }
@@ -123,21 +123,17 @@ impl StatusLine {
         }
     }
 
-    /// Returns the next line for a log file if one is due, and notes the slow cases that it names.
+    /// Returns the next line for a log file if one is due.
     fn take_log_line(&mut self, now: Instant) -> Option<String> {
         if now - self.logged < LOG_INTERVAL {
             return None;
         }
         let text = self.text(now)?;
-
-        let named = self.slow_cases(now).take(MAX_NAMED).map(|case| case.title.clone());
-        let named = Vec::from_iter(named);
-        self.logged_titles.extend(named);
         self.logged = now;
         Some(text)
     }
 
-    /// Returns a line such as `  java 31/1816; SLOW java MGP1-ERR-004/busy-node (12 s)`, without
+    /// Returns a line such as `  java 31/1816; SLOW java MGP1-ERR-004/busy-node (72 s)`, without
     /// the implementations that have finished.
     fn text(&self, now: Instant) -> Option<String> {
         let unfinished = self.counts.iter().filter(|(_, count)| count.done < count.total);
@@ -149,14 +145,10 @@ impl StatusLine {
         if parts.is_empty() { None } else { Some(format!("  {}", parts.join("; "))) }
     }
 
-    /// Returns the slow cases that no log file has named yet, starting with the longest-running.
-    fn slow_cases(&self, now: Instant) -> impl Iterator<Item = &RunningCase> {
-        let slow = self.running.iter().filter(move |case| now - case.since >= SLOW);
-        slow.filter(|case| !self.logged_titles.contains(&case.title))
-    }
-
+    /// Names the slow cases, starting with the longest-running.
     fn name_slow_cases(&self, now: Instant) -> String {
-        let slow = Vec::from_iter(self.slow_cases(now));
+        let is_slow = |case: &&RunningCase| now - case.since.max(self.last_finished) >= SLOW;
+        let slow = Vec::from_iter(self.running.iter().filter(is_slow));
         let describe = |RunningCase { title, since }: &RunningCase| {
             format!("{title} ({} s)", (now - *since).as_secs())
         };
@@ -196,31 +188,17 @@ mod tests {
     }
 
     #[test]
-    fn the_line_names_a_case_from_the_time_when_it_is_slow_until_it_ends() {
+    fn the_line_names_a_case_only_while_no_case_finishes() {
         let mut line = StatusLine::new();
         line.plan("lua", 2);
         line.enter("lua", "a");
         line.enter("lua", "b");
         let began = line.running[1].since;
-        assert_eq!(line.text(began).as_deref(), Some("  lua 0/2"));
-
         line.leave("lua", "a");
-        assert_eq!(line.text(began + SLOW).as_deref(), Some("  lua 0/2; SLOW lua b (10 s)"));
-    }
+        assert_eq!(line.text(began).as_deref(), Some("  lua 0/2"));
+        assert_eq!(line.text(began + SLOW).as_deref(), Some("  lua 0/2; SLOW lua b (60 s)"));
 
-    #[test]
-    fn a_log_names_each_slow_case_once() {
-        let mut line = StatusLine::new();
-        line.plan("lua", 4);
-        for id in ["a", "b", "c", "d"] {
-            line.enter("lua", id);
-        }
-        let began = line.running[3].since;
-        let mut logged_after = |intervals| line.take_log_line(began + LOG_INTERVAL * intervals);
-
-        assert!(logged_after(1).unwrap().ends_with("lua c (15 s) and 1 more"));
-        assert_eq!(logged_after(1), None);
-        assert_eq!(logged_after(2).as_deref(), Some("  lua 0/4; SLOW lua d (30 s)"));
-        assert_eq!(logged_after(3).as_deref(), Some("  lua 0/4"));
+        line.last_finished = began + SLOW / 2;
+        assert_eq!(line.text(began + SLOW).as_deref(), Some("  lua 0/2"));
     }
 }
