@@ -122,7 +122,7 @@ impl Layout {
         }
         sections.push(screen.fill("", &notes));
 
-        let verdicts = verdicts(results, screen);
+        let verdicts = verdicts(results, screen) + &unchecked_clauses(results);
         // The replay command of a sole test case does the same.
         let is_sole_case = is_short && results.outcomes.len() == 1;
         let reruns = if is_green || is_sole_case { String::new() } else { reruns(results) };
@@ -412,11 +412,25 @@ fn verdicts(results: &Results, screen: Screen) -> String {
             let head = format!("  {label:<14}");
             text += &match label {
                 "the rest" | "to add them" => Screen::verbatim(&head, &content),
+                // `unchecked_clauses` counts them for all implementations together.
+                facts::NOT_CHECKED => continue,
                 _ => screen.fill(&head, &content),
             };
         }
     }
     text
+}
+
+/// Counts the requirements that have passed only in part, and offers the command that lists them.
+fn unchecked_clauses(results: &Results) -> String {
+    let ids = BTreeSet::from_iter(results.coverage.iter().flat_map(facts::partly_checked));
+    let subject = match ids.len() {
+        0 => return String::new(),
+        1 => "1 requirement has".to_owned(),
+        count => format!("{count} requirements have"),
+    };
+    let command = format!("{} list --unchecked", facts::program());
+    printable(&format!("{subject} a clause that no test case checks; see: {command}\n"))
 }
 
 /// Counts the outcomes in one line.

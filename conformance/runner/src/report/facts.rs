@@ -20,6 +20,9 @@ use crate::verdict::{Direction, LoggedDatagram, MessageKind, Verdict, Violation}
 /// A label and its text, which can have several lines.
 pub type Fact = (&'static str, String);
 
+/// The label of the requirements that have a clause without a test case.
+pub(super) const NOT_CHECKED: &str = "not checked";
+
 /// The number of characters to which the summary of another attempt is shortened.
 const MAX_SUMMARY: usize = 300;
 
@@ -172,14 +175,18 @@ pub(super) fn of_coverage(coverage: &Coverage) -> Vec<Fact> {
     if *timelines > 0 {
         facts.push(("timelines", format!("{timelines_played} of {timelines} played over UDP")));
     }
-    // After a failure, nobody takes the run for a complete check.
-    if !coverage.partly_checked.is_empty() && coverage.counts.fail == 0 {
-        let ids = coverage.partly_checked.join(", ");
-        facts
-            .push(("not checked", format!("parts of {ids}; `list --unchecked` names the clauses")));
+    let ids = partly_checked(coverage).join(", ");
+    if !ids.is_empty() {
+        facts.push((NOT_CHECKED, format!("parts of {ids}; `list --unchecked` names the clauses")));
     }
     facts.extend(rest.as_ref().map(|rest| ("the rest", format!("{} {rest}", program()))));
     facts
+}
+
+/// Returns the requirements that a report must not present as wholly checked.
+pub(super) fn partly_checked(coverage: &Coverage) -> &[&'static str] {
+    // After a failure, nobody takes the run for a complete check.
+    if coverage.counts.fail == 0 { &coverage.partly_checked } else { &[] }
 }
 
 /// Returns the transcript, without the suite's futile attempts to reach a node that has crashed.

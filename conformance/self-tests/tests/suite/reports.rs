@@ -360,6 +360,25 @@ fn a_green_run_shows_only_the_verdicts_and_the_totals() {
 }
 
 #[test]
+fn a_green_run_counts_the_unchecked_clauses_once_and_a_stored_report_names_them() {
+    let coverage = |name: &str, partly_checked| Coverage {
+        implementation: name.to_owned(),
+        partly_checked,
+        ..Coverage::default()
+    };
+    let coverage = vec![
+        coverage("a", vec!["MGP1-FRM-010", "MGP1-ENV-007"]),
+        coverage("b", vec!["MGP1-FRM-010"]),
+    ];
+    let results = Results { coverage, ..Results::default() };
+
+    let text = console::render(&results);
+    assert_eq!(text.matches("2 requirements have a clause that no test case").count(), 1, "{text}");
+    assert!(!text.contains("MGP1-"), "{text}");
+    assert!(summary::markdown(&results).contains("parts of MGP1-FRM-010, MGP1-ENV-007;"));
+}
+
+#[test]
 fn a_red_run_ends_with_the_only_description_of_its_first_failure() {
     let text = in_terminal(&results());
     let end = Vec::from_iter(text.lines().rev().take(3));

@@ -458,7 +458,7 @@ impl<'a> Evidence<'a> {
         } else if !incomplete.is_empty() {
             (Conformance::Partial, self.describe_incomplete())
         } else {
-            (Conformance::Conformant, format!("all {} MUST requirements checked", testable.len()))
+            (Conformance::Conformant, format!("all {} MUST requirements passed", testable.len()))
         }
     }
 
