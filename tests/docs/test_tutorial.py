@@ -82,6 +82,17 @@ def test_the_tutorial_leads_from_partial_to_conformant(tmp_path):
 
 
 @pytest.mark.binaries
+@pytest.mark.parametrize("adapter", ["decoder.py", "python-node/tests/loop_adapter.py", "python-node/adapter.py"])
+def test_each_adapter_that_the_page_shows_passes_smoke(tmp_path, adapter):
+    assert adapter in ADAPTER_PAGE
+    directory = tmp_path / "project"
+    write_project({}, directory)
+    (directory / "python-node").symlink_to(ROOT / "python-node")
+    command = shlex.join([sys.executable, adapter])
+    run(built(SUITE), "smoke", "--adapter", command, cwd=directory, PYTHONPATH=str(ROOT / "python-node"))
+
+
+@pytest.mark.binaries
 def test_a_node_without_sync_fails_only_a_basic_case_among_the_cases_about_members(tmp_path):
     package = shutil.copytree(ROOT / "python-node/mumbai_gossip", tmp_path / "mumbai_gossip")
     receive = package / "_protocol/machine/receive.py"
