@@ -36,4 +36,6 @@ pub enum TimeLimit {
     Normal,
     /// For twice as long, to finish deciding a violation that the case has seen.
     Extended,
+    /// For `--case-timeout`, but one request may take many times `--answer-timeout`.
+    LongRequests,
 }

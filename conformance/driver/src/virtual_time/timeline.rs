@@ -381,6 +381,11 @@ impl<'a> TimelineRunner<'a> {
         self.outcome.as_ref()
     }
 
+    /// Why the node refused the last write, if it did.
+    pub fn refusal(&self) -> Option<&Value> {
+        self.refused.as_ref()
+    }
+
     /// Whether the node says that it would wait before it leaves.
     pub fn has_unsent_entries(&self) -> bool {
         self.machine.has_unsent_entries

@@ -12,6 +12,8 @@ use crate::oracle::model::{Finding, Input, Model, Response, State, Time};
 
 /// The number of steps that the model checks, because a cluster can have very many.
 const MAX_STEPS: usize = 10_000;
+/// The largest store that the model follows, because it reads the whole state after every step.
+const MAX_ENTRIES: usize = 4_096;
 
 /// The settings of a node that the model does not cover.
 const NOT_COVERED: [&str; 3] = ["legacy", "keys", "saved"];
@@ -90,6 +92,10 @@ fn check(steps: Receiver<Step>, profiles: &[String]) -> ModelOpinion {
         let is_set = |name: &&str| !config[name].is_null() && config[name] != false;
         if NOT_COVERED.iter().any(is_set) {
             return ModelOpinion::NotCovered;
+        }
+
+        if state["entries"].as_object().is_some_and(|entries| entries.len() > MAX_ENTRIES) {
+            break;
         }
 
         let now = &request["now"];

@@ -12,7 +12,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::lines::{Line, Lines, MAX_LINE};
-use super::{Adapter, AdapterError, envelope};
+use super::{Adapter, AdapterError, TimeLimit, envelope};
 use crate::implementation::command::process_group::{Group, NO_TERMINAL};
 use crate::implementation::command::tail::Tail;
 use crate::implementation::command::template::{TemplateError, Values};
@@ -27,11 +27,15 @@ const MAX_VALUES: usize = 1_000_000;
 const SHORT_LINE: usize = 4096;
 /// How long the process may take to exit after the end of its input, or after SIGTERM.
 const END_WITHIN: Duration = Duration::from_secs(5);
+/// How many times `--answer-timeout` a long request may take. By default that is four minutes, so a
+/// node that hangs in one such request does not use up the time after which a run gives up.
+const LONG_REQUEST: u32 = 24;
 
 /// An adapter whose process starts with the first request, and again after an error.
 pub struct StdioAdapter {
     command: CommandLine,
     limits: Limits,
+    time_limit: TimeLimit,
     running: Option<RunningAdapter>,
     next_id: u64,
     /// Whether any of its processes has answered, which shows that the adapter flushes its output.
@@ -45,7 +49,14 @@ impl StdioAdapter {
     /// The command has a placeholder; an adapter has none.
     pub fn new(command: CommandLine, limits: Limits) -> Result<Self, TemplateError> {
         command.fill(&Values::new())?;
-        Ok(Self { command, limits, running: None, next_id: 1, has_answered: false })
+        Ok(Self {
+            command,
+            limits,
+            time_limit: TimeLimit::Normal,
+            running: None,
+            next_id: 1,
+            has_answered: false,
+        })
     }
 
     /// Ends its input, and waits for the process to end.
@@ -106,8 +117,9 @@ impl Adapter for StdioAdapter {
             Some(running) => running,
             None => self.start()?,
         };
+        let factor = if self.time_limit == TimeLimit::LongRequests { LONG_REQUEST } else { 1 };
         let answered = running
-            .exchange(&op, &request, self.limits.answer_time())
+            .exchange(&op, &request, self.limits.answer_time().saturating_mul(factor))
             // Every running process has answered `hello`.
             .map_err(|error| error.after_earlier_answers("--answer-timeout"))
             .and_then(|answer| envelope::unwrap(&op, id, answer));
@@ -121,6 +133,10 @@ impl Adapter for StdioAdapter {
 
     fn take_log(&mut self) -> Option<String> {
         self.running.as_ref()?.errors.take()
+    }
+
+    fn set_time_limit(&mut self, limit: TimeLimit) {
+        self.time_limit = limit;
     }
 }
 

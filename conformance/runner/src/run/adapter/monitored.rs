@@ -144,9 +144,10 @@ impl Adapter for Monitored<'_> {
 
     fn set_time_limit(&mut self, limit: TimeLimit) {
         self.factor = match limit {
-            TimeLimit::Normal => 1,
+            TimeLimit::Normal | TimeLimit::LongRequests => 1,
             TimeLimit::Extended => 2,
         };
+        self.adapter.set_time_limit(limit);
     }
 }
 

@@ -1,4 +1,5 @@
-//! Fills the queues, tables and loops that a node needs and that the specification does not bound.
+//! Fills the queues, tables and loops that a node needs: to its default limit if the specification
+//! has one, and otherwise beyond the likely fixed sizes.
 //!
 //! Each case fails only what violates a MUST, so a node may work in batches as long as it meets the
 //! deadlines. The large sequences cannot afford these sizes, because the model reads the node's
@@ -9,8 +10,11 @@
 //! | MGP1-DIS-003 | The entries of one message, the broadcast queue, and one digit of a response |
 //! | MGP1-DIS-004 | The broadcast queue of a node without members |
 //! | MGP1-DIS-005 | Open probes, and the times of the last probes |
-//! | MGP1-LIV-015 | Candidates, members, the heartbeats of one message, and the recipients of a leave |
+//! | MGP1-LIV-007 | Members, to the default `maxMembers` |
+//! | MGP1-LIV-015 | Candidates, members, the heartbeats of one message, the ring, and the recipients of a leave |
+//! | MGP1-LIV-016 | Remembered addresses, to the default `maxMembers` |
 //! | MGP1-STO-010 | Values, tombstones, and the evictions and expiries of one tick |
+//! | MGP1-STO-011 | Values, to twice the default `maxEntries` |
 //! | MGP1-STO-017 | Registrations of this run and the previous run, and the renewals of one tick |
 //! | MGP1-SYN-005 | Waiting prefixes |
 //! | MGP1-REC-007 | The clock repairs of one exchange |
@@ -21,6 +25,7 @@
 //! `untestable.toml` names what is too expensive to fill.
 
 mod entries;
+mod full_store;
 mod peers;
 
 use crate::cases::Case;
@@ -35,7 +40,7 @@ const MANY: usize = 1_100;
 const MAX_MEMBERS: usize = MANY + 100;
 
 pub(crate) fn cases() -> Vec<Case> {
-    entries::cases().into_iter().chain(peers::cases()).collect()
+    [entries::cases(), peers::cases(), vec![full_store::case()]].into_iter().flatten().collect()
 }
 
 /// Lets this many milliseconds pass.

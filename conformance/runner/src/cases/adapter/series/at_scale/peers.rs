@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::ops::Range;
 
 use serde_json::{Value, json};
 
@@ -10,17 +11,20 @@ use crate::cases::adapter::shared::timelines::JOINED_AT;
 use crate::cases::{Case, Needs, declare};
 use crate::checks::expect;
 use crate::spec::fixtures::{Arrival, one_peer};
-use crate::spec::limits::PREFIX;
+use crate::spec::limits::{CANDIDATES, NEIGHBORS, PREFIX};
+use crate::spec::message::registration;
 use crate::spec::parameters;
 use crate::verdict::{CaseError, MessageKind};
-use crate::virtual_time::{TimelineRunner, WALL, claims, config, run_timeline, sent_instead};
+use crate::virtual_time::{
+    SentDatagram, TimelineRunner, WALL, claims, config, run_timeline, sent_instead,
+};
 
 /// The time for all candidates to take their turns. With 32 probes per half `gossipInterval` and
 /// late timers, that takes 27 seconds.
 const JOIN_TIME: u64 = 60_000;
 
 pub(super) fn cases() -> Vec<Case> {
-    vec![senders(), cluster(), prefixes()]
+    vec![senders(), cluster(), full_list(), remembered(), prefixes()]
 }
 
 fn senders() -> Case {
@@ -62,15 +66,16 @@ fn senders() -> Case {
 fn cluster() -> Case {
     let case = declare(
         "MGP1-LIV-015/at-scale",
-        "has room for too few candidates, members, heartbeats or recipients",
+        "has room for too few candidates, members, heartbeats, neighbors or recipients",
     )
-    .also(&["MGP1-LIV-003", "MGP1-LIV-008"])
+    .also(&["MGP1-LIV-003", "MGP1-LIV-008", "MGP1-DIS-003", "MGP1-STO-014"])
     .describe(format!(
         "A node has a `maxMembers` of {MAX_MEMBERS} and a `failureTimeout` of {JOIN_TIME} ms. Its \
          seed's answer names {MANY} other hosts, which the node must probe in turn. Each host \
          answers one PING, and must become a member. Then only the seed's heartbeats tell of these \
-         members, and all of them must stay ALIVE. With the profile `membership`, the node leaves, \
-         and must tell each member."
+         members, and all of them must stay ALIVE. The last host sends a registration, which the \
+         node must show, and broadcast to its neighbors. With the profile `membership`, the node \
+         leaves, and must tell each member."
     ));
     case.through_adapter(Needs::Core, |adapter| {
         let has_membership = claims(adapter, "profiles", "membership")?;
@@ -81,6 +86,7 @@ fn cluster() -> Case {
             name_candidates(runner, &hosts)?;
             answer_pings(runner, &hosts)?;
             expect_heartbeats_to_count(runner, &hosts)?;
+            expect_relay(runner, &hosts)?;
             if !has_membership {
                 return Ok(());
             }
@@ -114,10 +120,7 @@ fn answer_pings(runner: &mut TimelineRunner<'_>, hosts: &[String]) -> Result<(),
     runner.wait_for(JOIN_TIME, |runner| {
         while let Some(sent) = runner.sent.pop() {
             if sent.kind().is_ping() {
-                let data = json!({"pingId": sent.message["data"]["pingId"]});
-                let id = format!("at-{}", sent.to);
-                let message = Some(json!({"type": "PONG", "senderId": id, "data": data}));
-                runner.receive(&Arrival { from: sent.to, message, datagram: None })?;
+                answer(runner, &sent)?;
                 answered.insert(sent.to.to_string());
             }
         }
@@ -146,6 +149,144 @@ fn expect_heartbeats_to_count(
     expect_each("MGP1-LIV-003", expected, hosts, |host| members[host].is_object())?;
     let expected = "each member with a fresh heartbeat to be ALIVE";
     expect_each("MGP1-LIV-008", expected, hosts, |host| members[host]["state"] == "ALIVE")
+}
+
+/// The last host registers a key, which the node must show and broadcast to its neighbors.
+fn expect_relay(runner: &mut TimelineRunner<'_>, hosts: &[String]) -> Result<(), CaseError> {
+    let writer = address(MANY - 1);
+    let entry = registration(json!(1), runner.now().wall, &id_of(writer));
+    runner.sent.clear();
+    send_as(runner, writer, "GOSSIP", json!({"localData": {"k": entry}}))?;
+
+    let is_shown = runner.ask("get", json!({"key": "k"}))?["entry"].is_object();
+    expect("MGP1-STO-014", format!("readers to see the registration of the member {writer}"))
+        .that(is_shown, "no entry")?;
+
+    // The ring is the hosts in the order of their addresses as strings, the node, and its seed. Its
+    // first host has joined first, and its last two hosts are among the last to join.
+    let mut ring = hosts.to_vec();
+    ring.sort();
+    let before = ring.split_off(MANY - NEIGHBORS.size() / 2);
+    let neighbors = [before, vec![one_peer()[0].address.to_string(), ring.remove(0)]].concat();
+
+    wait(runner, parameters::default("broadcastInterval") + runner.tolerance())?;
+    let reached = take_recipients(runner, MessageKind::Broadcast);
+    expect_each("MGP1-DIS-003", "a broadcast to each neighbor", &neighbors, |to| {
+        reached.contains(to)
+    })
+}
+
+fn full_list() -> Case {
+    let limit = parameters::default("maxMembers") as usize;
+    let case = declare("MGP1-LIV-007/at-scale", "has another limit than maxMembers in a long list")
+        .also(&["MGP1-LIV-003"])
+        .describe(format!(
+            "{limit} hosts, the default `maxMembers`, each send a GOSSIP and answer the node's \
+             PING. All of them must become members, and one more host must not."
+        ));
+    case.through_adapter(Needs::Core, move |adapter| {
+        run_timeline(adapter, "MGP1-LIV-007", &config(json!({})), WALL, &[], |runner| {
+            runner.ignore_events();
+            for group in groups(limit + 1) {
+                join(runner, group)?;
+            }
+
+            let members = runner.ask("state", json!({}))?["members"].take();
+            let expected = "each host that has answered to be a member";
+            let hosts = &addresses()[..limit];
+            expect_each("MGP1-LIV-003", expected, hosts, |host| members[host].is_object())?;
+            let surplus = address(limit).to_string();
+            expect("MGP1-LIV-007", format!("at most {limit} members"))
+                .that(members[&surplus].is_null(), format!("{surplus} as one more"))
+        })
+    })
+}
+
+fn remembered() -> Case {
+    /// A node that lacks room forgets its oldest or its newest addresses, so the case watches this
+    /// many at each end.
+    const WATCHED: usize = 16;
+    /// This many random probes miss one of the two ends with a probability of about 10^-10.
+    const PROBES: u64 = 1_500;
+
+    let limit = parameters::default("maxMembers") as usize;
+    let interval = parameters::default("gossipInterval");
+    let case = declare("MGP1-LIV-016/at-scale", "remembers too few addresses").describe(format!(
+        "{limit} hosts, the default `maxMembers`, join in groups. Each group falls silent, and is \
+         removed. Within {PROBES} `gossipInterval`s, the node must then probe one of the first \
+         {WATCHED} hosts, and one of the last {WATCHED}."
+    ));
+    // The shortest timeouts save most of the probes to silent members.
+    let settings = config(json!({
+        "suspectTimeout": interval + 1, "failureTimeout": interval + 2, "deadRetention": 0,
+    }));
+    case.through_adapter(Needs::Core, move |adapter| {
+        run_timeline(adapter, "MGP1-LIV-016", &settings, WALL, &[], |runner| {
+            runner.ignore_events();
+            for group in groups(limit) {
+                join(runner, group)?;
+                // One late tick can mark the members DEAD, and another can remove them.
+                wait(runner, interval + 3 + 2 * runner.tolerance())?;
+            }
+
+            let hosts = addresses();
+            let ends = [("first", &hosts[..WATCHED]), ("last", &hosts[limit - WATCHED..limit])];
+            let expected = format!("probes of the first and the last of {limit} removed members");
+            let mut probed = BTreeSet::new();
+            runner.sent.clear();
+            runner.wait_for(PROBES * (interval + runner.tolerance()), |runner| {
+                probed.extend(take_recipients(runner, MessageKind::Ping));
+                let count = probed.len();
+                let is_forgotten = |end: &[String]| !end.iter().any(|host| probed.contains(host));
+                let forgotten = ends.iter().find(|(_, end)| is_forgotten(end));
+                runner.expect(&expected).none(forgotten, |(name, _)| {
+                    format!("probes of {count} addresses, but of none of the {name} {WATCHED}")
+                })
+            })
+        })
+    })
+}
+
+/// Splits the numbers of `count` hosts into groups for which a node can keep its probes open.
+fn groups(count: usize) -> impl Iterator<Item = Range<usize>> {
+    let size = CANDIDATES.size();
+    (0..count).step_by(size).map(move |first| first..count.min(first + size))
+}
+
+/// Each of these hosts sends a GOSSIP, and answers the node's PING.
+fn join(runner: &mut TimelineRunner<'_>, numbers: Range<usize>) -> Result<(), CaseError> {
+    let hosts = Vec::from_iter(numbers.map(address));
+    runner.sent.clear();
+    for host in &hosts {
+        send_as(runner, *host, "GOSSIP", json!({}))?;
+    }
+    wait(runner, 0)?;
+
+    for sent in std::mem::take(&mut runner.sent) {
+        if sent.kind().is_ping() && hosts.contains(&sent.to) {
+            answer(runner, &sent)?;
+        }
+    }
+    Ok(())
+}
+
+fn answer(runner: &mut TimelineRunner<'_>, ping: &SentDatagram) -> Result<(), CaseError> {
+    send_as(runner, ping.to, "PONG", json!({"pingId": ping.message["data"]["pingId"]}))
+}
+
+/// Delivers a message of a host that is not a scripted peer.
+fn send_as(
+    runner: &mut TimelineRunner<'_>,
+    host: SocketAddr,
+    kind: &str,
+    data: Value,
+) -> Result<(), CaseError> {
+    let message = Some(json!({"type": kind, "senderId": id_of(host), "data": data}));
+    runner.receive(&Arrival { from: host, message, datagram: None })
+}
+
+fn id_of(host: SocketAddr) -> String {
+    format!("at-{host}")
 }
 
 fn prefixes() -> Case {
