@@ -112,7 +112,7 @@ final class Exchanges {
         }
 
         String partner = node.sync.partner();
-        boolean needsPartner = partner == null ? node.isSynchronized() : !node.founding.offersStore(partner);
+        boolean needsPartner = partner == null ? node.isSynchronized() : node.members.awaitedBy(partner) != null;
         boolean offersStore = answer.loading() == null && !node.founding.isMute(sender);
         if (sender.equals(partner) && hasRestarted) {
             node.sync.avoid(sender);
