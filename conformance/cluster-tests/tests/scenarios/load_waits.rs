@@ -111,7 +111,7 @@ fn reads_that_have_failed_wait_again_for_a_late_seed(lineup: Lineup) {
 #[scenario]
 fn reads_wait_on_while_the_store_arrives(lineup: Lineup) {
     let mut net = lineup.cluster(1);
-    net.write(0, "k", 1_000, 500);
+    net.write(0, "k", 1_300, 500);
     // The restart empties the broadcast queue, so that only the sync delivers the entries.
     net.restore(0);
 
