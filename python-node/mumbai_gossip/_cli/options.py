@@ -188,7 +188,7 @@ def _read_file(path: str) -> dict[str, Any]:
     except RecursionError:
         raise ValueError(f"{path}: a value is nested more than {_MAX_DEPTH} levels deep; flatten it") from None
     except OSError as why:
-        error = OSError if text_file.is_transient_error(path, why) else ValueError
+        error = OSError if text_file.is_transient_error(why) else ValueError
         raise error(f"cannot read {path}: {why.strerror}{shell_advice(path)}") from None
     except UnicodeError:
         raise ValueError(f"cannot read {path}: it is UTF-16 or another encoding; save it as UTF-8") from None

@@ -74,7 +74,7 @@ class KeyFile:
             data = text_file.read(self._path)
             self._check_access(os.stat(self._path).st_mode)
         except OSError as why:
-            error = OSError if text_file.is_transient_error(self._path, why) else ConfigError
+            error = OSError if text_file.is_transient_error(why) else ConfigError
             advice = shell_advice(self._path) or "; check that the key file exists and is readable"
             raise error(f"{self._path}: {why.strerror}{advice}") from why
 

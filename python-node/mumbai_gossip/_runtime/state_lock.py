@@ -6,11 +6,12 @@ Its modification time shows when a node last ran. The system releases the lock w
 import contextlib
 import errno
 import os
+import stat
 import struct
 import sys
 import time
 
-from .disk import FILE_MODE, NO_LINKS, create_directories
+from .disk import FILE_MODE, NO_LINKS, create_directories, find
 
 try:
     import fcntl
@@ -42,10 +43,11 @@ class StateLock:
         self._is_given_up = False
 
     def downtime(self) -> float:
-        """Returns the seconds since a node last ran in the directory."""
-        if not os.path.exists(self._path) or os.path.islink(self._path):
+        """Returns the seconds since a node last ran in the directory. Raises OSError."""
+        status = find(self._path)
+        if status is None or stat.S_ISLNK(status.st_mode):
             return 0
-        return time.time() - os.path.getmtime(self._path)
+        return time.time() - status.st_mtime
 
     def touch(self) -> None:
         """Records that the node is still running."""
@@ -85,7 +87,7 @@ class StateLock:
 
     def is_lost(self) -> bool:
         """Whether another node has made a new lock file. Raises OSError."""
-        return os.path.lexists(self._path) and not self.is_held()
+        return find(self._path) is not None and not self.is_held()
 
     def is_held(self) -> bool:
         """Whether this node has locked the file that is in the directory now. Raises OSError."""

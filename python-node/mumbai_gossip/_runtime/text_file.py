@@ -1,9 +1,9 @@
 """Reads the small files that configure a node."""
 
 import errno
-import os
 
 _MAX_BYTES = 1 << 20
+_WRONG_PATH = (errno.ENOENT, errno.ENOTDIR, errno.EISDIR, errno.ENAMETOOLONG, errno.EINVAL, errno.EFBIG)
 
 
 def read(path: str) -> bytes:
@@ -15,6 +15,6 @@ def read(path: str) -> bytes:
     return data
 
 
-def is_transient_error(path: str, why: OSError) -> bool:
+def is_transient_error(why: OSError) -> bool:
     """Whether an error from `read` is a problem on this host, rather than a wrong path."""
-    return os.path.isfile(path) and why.errno != errno.EFBIG
+    return why.errno not in _WRONG_PATH

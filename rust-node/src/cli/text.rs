@@ -34,6 +34,13 @@ pub(crate) fn read(path: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
+/// Whether a file can be read again, which a pipe cannot.
+#[cfg(feature = "cli")]
+pub(crate) fn is_regular_file(path: &str) -> Result<bool, String> {
+    let file = std::fs::metadata(path).map_err(|why| format!("cannot read {path}: {why}"))?;
+    Ok(file.is_file())
+}
+
 /// Decodes UTF-8, and drops a leading byte-order mark.
 pub(crate) fn decode(bytes: &[u8]) -> Option<&str> {
     let text = str::from_utf8(bytes).ok()?;

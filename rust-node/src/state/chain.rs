@@ -1,14 +1,14 @@
 //! Finds and replays the journals that follow a snapshot. `journal.rs` describes their format.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use mumbai_gossip_proto::internal::parts;
 
-use super::error::{StateError, read_text};
+use super::error::StateError;
+use super::lookup::{list, read_text};
 use crate::wire::Entry;
 
 /// The journals that a starting node replays.
@@ -104,12 +104,11 @@ pub(super) fn numbers_in(directory: &Path) -> Result<Vec<u64>, StateError> {
 
     let access = |why| StateError::unreadable(directory, why);
     let mut numbers = Vec::new();
-    for file in fs::read_dir(directory).map_err(access)? {
-        let file = file.map_err(access)?;
+    for file in list(directory)? {
         let name = file.file_name();
         if let Some(digits) = name.to_str().and_then(|name| name.strip_prefix("journal."))
             && let Ok(number @ 1..LIMIT) = digits.parse()
-            && file.file_type().is_ok_and(|kind| kind.is_file())
+            && file.file_type().map_err(access)?.is_file()
         {
             numbers.push(number);
         }

@@ -1,6 +1,6 @@
 //! Why a state directory cannot be used, and what to do about it.
 
-use std::fs::{self, TryLockError};
+use std::fs::TryLockError;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -106,12 +106,4 @@ fn describe_access(path: &Path, why: &io::Error) -> String {
 
     let action = if is_read { "cannot read " } else { "" };
     format!("{action}{}: {why}; {remedy}", path.display())
-}
-
-/// Reads a file of the state directory. `None` if there is no file.
-pub(super) fn read_text(path: &Path) -> Result<Option<Vec<u8>>, StateError> {
-    match fs::read(path) {
-        Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(None),
-        read => read.map(Some).map_err(|why| StateError::unreadable(path, why)),
-    }
 }

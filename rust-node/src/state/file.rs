@@ -9,10 +9,11 @@ use std::time::{Duration, SystemTime};
 use mumbai_gossip_proto::internal::shell_advice;
 
 use super::chain::Chain;
-use super::error::{StateError, read_text};
+use super::error::StateError;
 use super::format::{self, Content, Fields, Skipped, VERSION};
 use super::journal::Journal;
 use super::lock::{FILE_MODE, StateLock};
+use super::lookup::{free_name, read_text};
 use super::strays::{self, Stray};
 use crate::atomic_file::Replacement;
 use crate::protocol::Snapshot;
@@ -67,7 +68,7 @@ impl Found {
         Ok(Self { state: Some(snapshot), is_damaged: true, chain })
     }
 
-    fn strays(&self, directory: &Path) -> Vec<Stray> {
+    fn strays(&self, directory: &Path) -> Result<Vec<Stray>, StateError> {
         let restored = self.state.as_ref().map(|state| state.entries.as_slice());
         strays::find(directory, &self.chain, restored.unwrap_or_default())
     }
@@ -82,19 +83,19 @@ impl Drop for StateFile {
 impl StateFile {
     fn unlocked(directory: &Path, cluster: &str) -> Self {
         warn_if_unexpanded(directory);
-        let lock = Arc::new(StateLock::new(directory));
         Self {
             directory: directory.to_owned(),
             path: directory.join("state.json"),
             cluster: cluster.to_owned(),
-            last_run: lock.last_run(),
-            lock,
+            lock: Arc::new(StateLock::new(directory)),
+            last_run: None,
         }
     }
 
     /// Creates the directory if it is missing, and keeps other nodes from using it.
     pub(crate) fn open(directory: &Path, cluster: &str) -> Result<Self, StateError> {
-        let file = Self::unlocked(directory, cluster);
+        let mut file = Self::unlocked(directory, cluster);
+        let last_run = file.lock.last_run();
         let locked = match file.lock.acquire() {
             Err(TryLockError::Error(why)) if is_survivable(&why, &file.path) => {
                 file.lock.acquire_without_writing()
@@ -102,6 +103,9 @@ impl StateFile {
             locked => locked,
         };
         locked.map_err(|error| StateError::of_lock(directory, error))?;
+
+        // An error of the lock says more about an unusable directory, so it comes first.
+        file.last_run = last_run?;
         Ok(file)
     }
 
@@ -110,17 +114,18 @@ impl StateFile {
         self.lock.touch();
     }
 
+    /// Whether the file is known to exist. After an error, another snapshot is the safe choice.
     pub(crate) fn exists(&self) -> bool {
         self.path.exists()
     }
 
     /// Opens the journal that continues what [`read`](Self::read) has found, and clears all other
     /// journals away.
-    pub(crate) fn open_journal(&self, found: &mut Found) -> Journal {
-        let remaining = strays::clear_away(&self.directory, found.strays(&self.directory));
-        strays::warn(&self.directory, &remaining);
+    pub(crate) fn open_journal(&self, found: &mut Found) -> Result<Journal, StateError> {
+        let remaining = strays::clear_away(&self.directory, found.strays(&self.directory)?);
+        strays::warn(&self.directory, &remaining)?;
         strays::avoid(&mut found.chain, &remaining);
-        Journal::open(&self.directory, Arc::clone(&self.lock), &found.chain)
+        Ok(Journal::open(&self.directory, Arc::clone(&self.lock), &found.chain))
     }
 
     pub(super) fn access(&self, why: io::Error) -> StateError {
@@ -142,7 +147,7 @@ impl StateFile {
 
         if let Some(skipped) = describe_skipped(&self.path, &content.skipped) {
             // Keep a copy, because the next write omits the skipped items.
-            let copy = self.free_name_for_copy();
+            let copy = self.free_name_for_copy()?;
             self.replace(&copy, |file| file.write_all(&text)).map_err(|failed| failed.why)?;
             tracing::warn!("{skipped}; saved a copy of the file as {}", copy.display());
         }
@@ -157,9 +162,8 @@ impl StateFile {
             return Ok(());
         }
 
-        let copy = self.free_name_for_copy();
-        // A symbolic link may lead out of the directory.
-        if self.path.is_symlink() || self.link_to(&copy).is_err() {
+        let copy = self.free_name_for_copy()?;
+        if self.link_to(&copy).is_err() {
             self.replace(&copy, |file| file.write_all(text)).map_err(|failed| failed.why)?;
         }
         // If this fails, the damaged file serves as well as an empty one.
@@ -174,19 +178,19 @@ impl StateFile {
 
     /// Gives the file a second, private name, which needs no room on the disk.
     fn link_to(&self, name: &Path) -> io::Result<()> {
+        // A symbolic link may lead out of the directory.
+        if self.path.symlink_metadata()?.is_symlink() {
+            return Err(io::ErrorKind::Unsupported.into());
+        }
+
         #[cfg(unix)]
         fs::set_permissions(&self.path, std::os::unix::fs::PermissionsExt::from_mode(FILE_MODE))?;
         fs::hard_link(&self.path, name)
     }
 
-    fn free_name_for_copy(&self) -> PathBuf {
-        let mut copy = self.path.with_extension("json.invalid");
-        let mut number = 1_u64;
-        while copy.symlink_metadata().is_ok() {
-            number += 1;
-            copy = self.path.with_extension(format!("json.invalid.{number}"));
-        }
-        copy
+    fn free_name_for_copy(&self) -> Result<PathBuf, StateError> {
+        let first = self.path.with_extension("json.invalid");
+        free_name(&first).map_err(|why| StateError::unreadable(&first, why))
     }
 
     /// Returns whether the node was down for longer than tombstones live, and has restored keys
@@ -251,7 +255,7 @@ pub(crate) fn inspect(
     has_other_seed: impl FnOnce() -> io::Result<bool>,
 ) -> Result<Option<Snapshot>, StateError> {
     let access = |why| StateError::Access { path: directory.to_owned(), why };
-    let file = StateFile::unlocked(directory, cluster);
+    let mut file = StateFile::unlocked(directory, cluster);
     let path = &file.path;
     match check_writable(directory).and_then(|()| check_access(&directory.join("lock"))) {
         Err(why) if path.is_file() => tracing::warn!("{}", access(why)),
@@ -259,7 +263,7 @@ pub(crate) fn inspect(
     }
 
     let Some(text) = read_text(path)? else {
-        strays::warn(directory, &Found::nothing().strays(directory));
+        strays::warn(directory, &Found::nothing().strays(directory)?)?;
         return Ok(None);
     };
     // A node does not start unless it can keep an invalid file under another name.
@@ -281,7 +285,8 @@ pub(crate) fn inspect(
         Found::damaged(directory)?
     };
 
-    strays::warn(directory, &found.strays(directory));
+    strays::warn(directory, &found.strays(directory)?)?;
+    file.last_run = file.lock.last_run()?;
     file.check_age(&found, retention);
     Ok(found.state)
 }

@@ -177,7 +177,9 @@ impl Journal {
         let has_directory = self.lock.keep();
         let mut current = self.current();
         let path = path_of(&self.directory, current.number);
-        if current.file.take_if(|file| !has_directory || !is_at(file, &path)).is_some() {
+        // The next append replaces a file that is let go, so an error must not count as a removal.
+        let is_removed = |file: &File| matches!(is_at(file, &path), Ok(false));
+        if current.file.take_if(|file| !has_directory || is_removed(file)).is_some() {
             current.failure = Some(Failure::Io(io::ErrorKind::NotFound));
         }
     }

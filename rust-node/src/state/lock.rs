@@ -9,6 +9,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
+use super::error::StateError;
+use super::lookup::if_present;
+
 /// The store can hold secrets, so only the node's user may read the files that the node creates.
 pub(crate) const FILE_MODE: u32 = 0o600;
 #[cfg(unix)]
@@ -38,8 +41,9 @@ impl StateLock {
     }
 
     /// When a node last ran in the directory. Ask before acquiring the lock.
-    pub(crate) fn last_run(&self) -> Option<SystemTime> {
-        fs::metadata(&self.path).and_then(|file| file.modified()).ok()
+    pub(crate) fn last_run(&self) -> Result<Option<SystemTime>, StateError> {
+        let modified = fs::metadata(&self.path).and_then(|file| file.modified());
+        if_present(modified).map_err(|why| StateError::unreadable(&self.path, why))
     }
 
     /// Records that the node is still running.
@@ -58,7 +62,9 @@ impl StateLock {
         if holding.is_closed {
             return Err(TryLockError::WouldBlock);
         }
-        if holding.file.as_ref().is_some_and(|Locked(file)| is_at(file, &self.path)) {
+        if let Some(Locked(file)) = &holding.file
+            && is_at(file, &self.path).map_err(TryLockError::Error)?
+        {
             return Ok(());
         }
 
@@ -91,7 +97,7 @@ impl StateLock {
     /// Opens the lock file without creating or truncating any file through a link.
     fn create(&self) -> io::Result<File> {
         create_directories(&self.path.with_file_name(""))?;
-        if self.path.is_symlink() {
+        if if_present(self.path.symlink_metadata())?.is_some_and(|file| file.is_symlink()) {
             fs::remove_file(&self.path)?;
         }
 
@@ -182,17 +188,16 @@ fn set_record_lock(_: &File, _: Access) -> Result<(), TryLockError> {
 
 /// Whether `path` still names the open file.
 #[cfg(unix)]
-pub(crate) fn is_at(file: &File, path: &Path) -> bool {
+pub(crate) fn is_at(file: &File, path: &Path) -> io::Result<bool> {
     use std::os::unix::fs::MetadataExt;
     let identity = |metadata: fs::Metadata| (metadata.dev(), metadata.ino());
-    fs::metadata(path)
-        .map(identity)
-        .is_ok_and(|named| file.metadata().map(identity).ok() == Some(named))
+    let named = if_present(fs::metadata(path))?;
+    Ok(named.map(identity) == Some(identity(file.metadata()?)))
 }
 
 #[cfg(not(unix))]
-pub(crate) fn is_at(_: &File, path: &Path) -> bool {
-    path.exists()
+pub(crate) fn is_at(_: &File, path: &Path) -> io::Result<bool> {
+    path.try_exists()
 }
 
 /// Creates a directory and its missing parents for the node's user alone.

@@ -15,6 +15,7 @@ mod file;
 mod format;
 mod journal;
 mod lock;
+mod lookup;
 mod queue;
 mod saver;
 mod strays;

@@ -7,10 +7,12 @@
 
 use std::collections::HashMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use super::chain::{Chain, numbers_in, path_of, read_lines};
+use super::error::StateError;
+use super::lookup::{free_name, list};
 use crate::wire::Entry;
 
 /// The start of a set-aside journal's name. No release replays or deletes such a file.
@@ -23,14 +25,18 @@ pub(super) struct Stray {
 }
 
 /// The journals outside of the chain from which these entries were restored.
-pub(super) fn find(directory: &Path, chain: &Chain, restored: &[Arc<Entry>]) -> Vec<Stray> {
-    let mut numbers = numbers_in(directory).unwrap_or_default();
+pub(super) fn find(
+    directory: &Path,
+    chain: &Chain,
+    restored: &[Arc<Entry>],
+) -> Result<Vec<Stray>, StateError> {
+    let mut numbers = numbers_in(directory)?;
     numbers.retain(|number| !chain.numbers.contains(number));
     let examine = |number| {
         let lines = read_lines(&path_of(directory, number)).ok();
         Stray { number, is_precious: lines.is_none_or(|lines| has_newer_entry(&lines, restored)) }
     };
-    numbers.into_iter().map(examine).collect()
+    Ok(numbers.into_iter().map(examine).collect())
 }
 
 fn has_newer_entry(lines: &[Entry], restored: &[Arc<Entry>]) -> bool {
@@ -50,7 +56,8 @@ pub(super) fn clear_away(directory: &Path, strays: Vec<Stray>) -> Vec<Stray> {
     for stray in strays {
         let path = path_of(directory, stray.number);
         let cleared = if stray.is_precious {
-            fs::rename(path, free_name(directory, stray.number))
+            let name = free_name(&directory.join(format!("{SET_ASIDE}{}", stray.number)));
+            name.and_then(|name| fs::rename(path, name))
         } else {
             fs::remove_file(path)
         };
@@ -59,16 +66,6 @@ pub(super) fn clear_away(directory: &Path, strays: Vec<Stray>) -> Vec<Stray> {
         }
     }
     remaining
-}
-
-fn free_name(directory: &Path, number: u64) -> PathBuf {
-    let mut path = directory.join(format!("{SET_ASIDE}{number}"));
-    let mut attempt = 1_u64;
-    while path.symlink_metadata().is_ok() {
-        attempt += 1;
-        path = directory.join(format!("{SET_ASIDE}{number}.{attempt}"));
-    }
-    path
 }
 
 /// Makes a chain continue beyond the strays, so that it neither overwrites nor reaches one of them.
@@ -80,8 +77,8 @@ pub(super) fn avoid(chain: &mut Chain, strays: &[Stray]) {
 }
 
 /// Warns of each journal that was set aside, and of each precious stray.
-pub(super) fn warn(directory: &Path, strays: &[Stray]) {
-    let files = fs::read_dir(directory).into_iter().flatten().flatten();
+pub(super) fn warn(directory: &Path, strays: &[Stray]) -> Result<(), StateError> {
+    let files = list(directory)?.into_iter();
     let set_aside = files.filter(|file| file.file_name().to_string_lossy().starts_with(SET_ASIDE));
     let precious = strays.iter().filter(|stray| stray.is_precious);
     let precious = precious.map(|stray| path_of(directory, stray.number));
@@ -93,4 +90,5 @@ pub(super) fn warn(directory: &Path, strays: &[Stray]) {
             path.display()
         );
     }
+    Ok(())
 }

@@ -78,7 +78,7 @@ impl Token {
         }
 
         let file = match file {
-            Some(path) if Path::new(path).is_file() => {
+            Some(path) if crate::cli::text::is_regular_file(path)? => {
                 Some(Arc::new(Source { path: path.to_owned(), format, first_text: text }))
             }
             _ => None,

@@ -34,11 +34,12 @@ impl Output {
     }
 
     pub(super) fn is_missing(&self) -> bool {
-        matches!(self, Self::File(path) if !path.exists())
+        matches!(self, Self::File(path) if matches!(path.try_exists(), Ok(false)))
     }
 
     pub(super) fn has_old_contents(&self) -> bool {
-        matches!(self, Self::File(path) if path.metadata().is_ok_and(|file| file.len() > 0))
+        let Self::File(path) = self else { return false };
+        path.metadata().map_or_else(|why| why.kind() != ErrorKind::NotFound, |file| file.len() > 0)
     }
 
     /// Whether the output is this regular file, under any of its names.

@@ -1,7 +1,5 @@
 //! The headers of `--check-header`.
 
-use std::path::Path;
-
 use hyper::header::{AUTHORIZATION, HOST, HeaderMap, HeaderName, HeaderValue};
 
 use crate::agent::commands::problem::Problem;
@@ -29,7 +27,10 @@ impl HeaderFlag {
 
         let headers = parse_file(&crate::cli::text::read(path)?).and_then(required);
         let headers = headers.map_err(|error| format!("{path}: {error}"))?;
-        Ok(Self { file: Path::new(path).is_file().then(|| path.to_owned()), headers })
+        Ok(Self {
+            file: crate::cli::text::is_regular_file(path)?.then(|| path.to_owned()),
+            headers,
+        })
     }
 
     fn reload(&mut self) -> Result<(), String> {

@@ -11,6 +11,7 @@ import java.nio.file.attribute.PosixFilePermission;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.util.Optional;
 import java.util.Set;
+import mumbai.gossip.runtime.FileStatus;
 
 /** Standard output, which remembers why a write failed. A {@link java.io.PrintStream} would hide that. */
 final class StandardOutput extends OutputStream {
@@ -39,7 +40,7 @@ final class StandardOutput extends OutputStream {
     static void restrictIfNew() throws IOException {
         // Java can change a mode only through a path. Windows has neither this path nor modes.
         Path file = Path.of("/dev/fd/1");
-        if (Files.isRegularFile(file) && Files.size(file) == 0) {
+        if (FileStatus.isRegularFile(file) && Files.size(file) == 0) {
             Set<PosixFilePermission> permissions = Files.getPosixFilePermissions(file);
             if (permissions.retainAll(PosixFilePermissions.fromString("rwx------"))) {
                 Files.setPosixFilePermissions(file, permissions);

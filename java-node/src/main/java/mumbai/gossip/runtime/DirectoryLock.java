@@ -63,9 +63,11 @@ final class DirectoryLock implements Closeable {
     }
 
     /** Returns the milliseconds since the last {@link #touch} in a directory, or 0 if it has no lock file. */
-    static long downtime(Path directory) {
-        long lastRun = directory.resolve(LOCK_FILE).toFile().lastModified();
-        return lastRun == 0 ? 0 : System.currentTimeMillis() - lastRun;
+    static long downtime(Path directory) throws IOException {
+        return FileStatus.find(directory.resolve(LOCK_FILE))
+                .map(lock ->
+                        System.currentTimeMillis() - lock.lastModifiedTime().toMillis())
+                .orElse(0L);
     }
 
     /** Records that the node is running. Without permission, a later start overestimates the downtime. */
@@ -83,7 +85,7 @@ final class DirectoryLock implements Closeable {
         if (isGivenUp) {
             throw inUse();
         }
-        if (Files.isDirectory(directory) && Objects.equals(lockedFile, identifyFile())) {
+        if (FileStatus.exists(directory) && Objects.equals(lockedFile, identifyFile())) {
             return false;
         }
 
@@ -93,27 +95,28 @@ final class DirectoryLock implements Closeable {
     }
 
     /** Returns whether another lock file has replaced this node's, so that another node may be using the directory. */
-    boolean isReplaced() {
+    boolean isReplaced() throws IOException {
         Object current = identifyFile();
         return current != null && !current.equals(lockedFile);
     }
 
     /** Returns the identity of the lock file, or null if it is missing. Opening the file would release its lock. */
-    private Object identifyFile() {
-        try {
-            return Files.readAttributes(file, BasicFileAttributes.class).fileKey();
-        } catch (IOException _) {
-            return null;
-        }
+    private Object identifyFile() throws IOException {
+        return FileStatus.find(file).map(BasicFileAttributes::fileKey).orElse(null);
     }
 
     private void take() throws IOException {
-        FileChannel earlier = channel;
-        channel = openAndLock();
-        lockedFile = identifyFile();
-        if (earlier != null) {
-            close(earlier);
+        FileChannel opened = openAndLock();
+        try {
+            lockedFile = identifyFile();
+        } catch (IOException e) {
+            // The next attempt would take this lock for another node's.
+            close(opened);
+            throw e;
         }
+
+        close(channel);
+        channel = opened;
     }
 
     /** Returns null if the file cannot be opened, but the node may run anyway. */
@@ -171,7 +174,9 @@ final class DirectoryLock implements Closeable {
 
     private static void close(FileChannel opened) {
         try {
-            opened.close();
+            if (opened != null) {
+                opened.close();
+            }
         } catch (IOException e) {
             LOGGER.log(System.Logger.Level.DEBUG, "cannot close a lock file", e);
         }
@@ -180,9 +185,7 @@ final class DirectoryLock implements Closeable {
     /** Lets other nodes use the directory. Call it only once. */
     @Override
     public void close() {
-        if (channel != null) {
-            close(channel);
-        }
+        close(channel);
         IN_USE.remove(realDirectory);
     }
 }

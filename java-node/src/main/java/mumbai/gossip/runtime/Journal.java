@@ -10,6 +10,7 @@ import java.nio.file.LinkOption;
 import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
+import java.nio.file.attribute.BasicFileAttributes;
 import java.time.Instant;
 import java.time.temporal.ChronoUnit;
 import java.util.Collection;
@@ -191,7 +192,7 @@ final class Journal implements Closeable {
 
     /** Returns why the journal has a gap, or null if it has none. */
     synchronized Throwable findGap() {
-        boolean isAnyRemoved = own.removeIf(journal -> !Files.exists(files.path(journal)));
+        boolean isAnyRemoved = own.removeIf(journal -> Files.notExists(files.path(journal)));
         if (isAnyRemoved) {
             closeFile();
             gap = new IOException("the file was removed");
@@ -207,13 +208,11 @@ final class Journal implements Closeable {
      *     up, unless a gap would make an older line win against the new snapshot
      * @return whether the earlier journals have a gap
      */
-    synchronized boolean beginSnapshot(boolean isRetry) {
+    synchronized boolean beginSnapshot(boolean isRetry) throws IOException {
         boolean hadGap = findGap() != null;
         boolean isReused = isRetry && !hadGap;
-        if (own.contains(number) && hasLines(number) && !isReused) {
-            number++;
-        }
-        hadGap |= skipStrays();
+        boolean needsNext = own.contains(number) && hasLines(number) && !isReused;
+        hadGap |= skipStraysFrom(needsNext ? number + 1 : number);
 
         closeFile();
         bytes = 0;
@@ -225,24 +224,33 @@ final class Journal implements Closeable {
      * Moves past any journal that is not this node's own, if a replay would reach it from the current journal. Returns
      * whether that was needed, because the earlier journals then no longer lead to the current journal.
      */
-    synchronized boolean skipStrays() {
-        long before = number;
-        while (isStray(number) || isStray(number + 1)) {
-            number++;
-        }
-        return number != before;
+    synchronized boolean skipStrays() throws IOException {
+        return skipStraysFrom(number);
     }
 
-    private boolean isStray(long journal) {
+    /** Changes nothing if it throws. */
+    private boolean skipStraysFrom(long first) throws IOException {
+        long free = first;
+        while (isStray(free) || isStray(free + 1)) {
+            free++;
+        }
+        number = free;
+        return free != first;
+    }
+
+    private boolean isStray(long journal) throws IOException {
         return !own.contains(journal) && hasLines(journal);
     }
 
-    private boolean hasLines(long journal) {
-        return files.path(journal).toFile().length() > 0;
+    private boolean hasLines(long journal) throws IOException {
+        return FileStatus.find(files.path(journal))
+                        .map(BasicFileAttributes::size)
+                        .orElse(0L)
+                > 0;
     }
 
     /** Deletes this node's journals that a finished snapshot has replaced. */
-    void deleteReplaced() {
+    void deleteReplaced() throws IOException {
         for (long replaced : ownNumbers()) {
             if (replaced != number() && !lock.isReplaced()) {
                 own.remove(replaced);

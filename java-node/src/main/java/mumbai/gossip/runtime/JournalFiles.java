@@ -4,11 +4,13 @@ import java.io.BufferedReader;
 import java.io.FileInputStream;
 import java.io.IOException;
 import java.io.InputStreamReader;
+import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
 import java.nio.charset.CharacterCodingException;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.LinkOption;
+import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
@@ -37,25 +39,33 @@ record JournalFiles(Path directory) {
 
     /** Returns the numbers of all journals, in ascending order. */
     List<Long> numbers() throws IOException {
+        List<Long> numbers = new ArrayList<>();
+        for (Path file : list()) {
+            Matcher name = NAME.matcher(file.getFileName().toString());
+            if (name.matches() && FileStatus.isRegularFile(file, LinkOption.NOFOLLOW_LINKS)) {
+                numbers.add(Long.valueOf(name.group(1)));
+            }
+        }
+        numbers.sort(null);
+        return numbers;
+    }
+
+    /** Returns everything in the directory, sorted by name. */
+    List<Path> list() throws IOException {
         try (Stream<Path> files = Files.list(directory)) {
-            return files.map(file -> NAME.matcher(file.getFileName().toString()))
-                    .filter(Matcher::matches)
-                    .map(name -> Long.valueOf(name.group(1)))
-                    .filter(this::exists)
-                    .sorted()
-                    .toList();
+            return files.sorted().toList();
+        } catch (NoSuchFileException _) {
+            return List.of();
+        } catch (UncheckedIOException e) {
+            throw e.getCause();
         }
     }
 
     /** Returns {@code first} and the numbers that follow it, for as long as their journals exist. */
-    List<Long> numbersFrom(long first) {
-        return LongStream.iterate(first, this::exists, number -> number + 1)
+    List<Long> numbersFrom(long first) throws IOException {
+        return LongStream.iterate(first, numbers()::contains, number -> number + 1)
                 .boxed()
                 .toList();
-    }
-
-    private boolean exists(long number) {
-        return Files.isRegularFile(path(number), LinkOption.NOFOLLOW_LINKS);
     }
 
     static String lines(List<Entry> entries) {

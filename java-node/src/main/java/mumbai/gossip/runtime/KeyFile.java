@@ -67,7 +67,7 @@ public final class KeyFile {
             checkAccess();
             checkComments();
         } catch (IOException | IllegalArgumentException e) {
-            if (e instanceof IOException && Files.isRegularFile(path)) {
+            if (e instanceof IOException && !FileStatus.isWrongPath(path)) {
                 throw new IOException(describe(e), e);
             }
             throw new IllegalArgumentException(describe(e), e);
@@ -142,7 +142,7 @@ public final class KeyFile {
     }
 
     private String read() throws IOException {
-        if (Files.exists(path) && !Files.isRegularFile(path)) {
+        if (Files.exists(path) && FileStatus.isWrongPath(path)) {
             throw new IOException(path + " is not a regular file");
         }
 

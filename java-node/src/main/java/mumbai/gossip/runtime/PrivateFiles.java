@@ -29,9 +29,9 @@ final class PrivateFiles {
     }
 
     /** Returns this name, or if it is taken, the first name with {@code .2}, {@code .3} and so on that is not. */
-    static Path freeName(Path first) {
+    static Path freeName(Path first) throws IOException {
         Path name = first;
-        for (int number = 2; Files.exists(name, LinkOption.NOFOLLOW_LINKS); number++) {
+        for (int number = 2; FileStatus.exists(name, LinkOption.NOFOLLOW_LINKS); number++) {
             name = first.resolveSibling(first.getFileName() + "." + number);
         }
         return name;
@@ -39,7 +39,7 @@ final class PrivateFiles {
 
     /** Makes an existing file private, unless it is a link. */
     static void restrict(Path file) throws IOException {
-        if (hasModes(file) && Files.isRegularFile(file, LinkOption.NOFOLLOW_LINKS)) {
+        if (hasModes(file) && FileStatus.isRegularFile(file, LinkOption.NOFOLLOW_LINKS)) {
             Files.setPosixFilePermissions(file, PosixFilePermissions.fromString(FILE_MODE));
         }
     }

@@ -8,7 +8,6 @@ import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.stream.Stream;
 import mumbai.gossip.protocol.Snapshot;
 import mumbai.gossip.wire.Entry;
 
@@ -79,10 +78,10 @@ final class StrayJournals {
     /** Warns about each journal that this or an earlier start has set aside, or that is still to be set aside. */
     void warn() throws IOException {
         List<Path> all = new ArrayList<>(precious);
-        try (Stream<Path> names = Files.list(files.directory())) {
-            names.filter(name -> name.getFileName().toString().startsWith(SET_ASIDE + JournalFiles.PREFIX))
-                    .sorted()
-                    .forEach(all::add);
+        for (Path file : files.list()) {
+            if (file.getFileName().toString().startsWith(SET_ASIDE + JournalFiles.PREFIX)) {
+                all.add(file);
+            }
         }
 
         for (Path journal : all) {
