@@ -175,7 +175,7 @@ class Restarts(unittest.TestCase):
     def test_errors_say_what_to_do(self) -> None:
         with self.node("a", cluster="one"):
             pass
-        with self.assertRaisesRegex(ConfigError, "belongs to cluster `one`; use another state directory"):
+        with self.assertRaisesRegex(ConfigError, "belongs to cluster `one`; start with that cluster name"):
             self.node("a", cluster="two").start()
 
         (self.folder / "file").touch()
@@ -215,7 +215,7 @@ class Restarts(unittest.TestCase):
             self.assertEqual(
                 got.stderr,
                 f"mumbai-gossip: {path}: the file has format version 2, but this node reads only version 1; "
-                "upgrade the node, or use another state directory\n",
+                "upgrade the node; a new state directory abandons the saved entries\n",
             )
             self.assertEqual(path.read_text(), text)
             self.assertFalse((self.folder / "state.json.invalid").exists())

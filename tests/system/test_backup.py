@@ -156,6 +156,17 @@ def test_a_second_rollback_writes_nothing_of_the_first_backup(agent: Agent) -> N
     assert agent.keys() == {**ENTRIES, "object": 1, "registered": 1}
 
 
+def test_a_cluster_keeps_its_entries_through_two_renamings(agent: Agent) -> None:
+    (rename,) = recipes("Rename a cluster")
+    for name in ("first", "second"):
+        agent.site.stop("agent", signal.SIGKILL)
+        assert paste(rename.replace("NAME", name), agent.state).returncode == 0
+        assert (agent.state / "state.json").stat().st_mode & 0o777 == 0o600
+
+        agent.start(f"--cluster={name}")
+        assert agent.keys() == ENTRIES
+
+
 def test_the_writes_of_a_set_aside_journal_can_be_listed(agent: Agent) -> None:
     agent.site.stop("agent", signal.SIGKILL)
     # A release without journals saves a snapshot that names none.

@@ -119,7 +119,7 @@ def _checked_fields(path: str, data: bytes, own_cluster: str) -> dict[str, Any]:
     if is_integer(version) and version > _VERSION:
         raise ConfigError(
             f"{path}: the file has format version {version}, but this node reads only version {_VERSION}; "
-            "upgrade the node, or use another state directory"
+            "upgrade the node; a new state directory abandons the saved entries"
         )
 
     members = found.get("members")
@@ -135,7 +135,10 @@ def _checked_fields(path: str, data: bytes, own_cluster: str) -> dict[str, Any]:
         raise Damaged(_describe_damage(data))
 
     if cluster != own_cluster:
-        raise ConfigError(f"{path}: the state belongs to cluster `{cluster}`; use another state directory")
+        raise ConfigError(
+            f"{path}: the state belongs to cluster `{cluster}`; start with that cluster name, or none if it is empty, "
+            'or see "Rename a cluster" in the manual; a new state directory abandons the saved entries'
+        )
     return found
 
 

@@ -28,7 +28,11 @@ class DirectoryInUse(OSError):
     """Another node holds the lock."""
 
     def __init__(self) -> None:
-        super().__init__(errno.EWOULDBLOCK, "state directory is locked by another node; give each node its own")
+        super().__init__(
+            errno.EWOULDBLOCK,
+            "state directory is locked by another node; stop that node to take over its entries, "
+            "or give each node its own directory, which starts empty",
+        )
 
 
 class StateLock:

@@ -19,10 +19,19 @@ pub enum StateError {
         why: io::Error,
     },
     /// Another running node has locked the directory.
-    #[error("{}: state directory is locked by another node; give each node its own", .0.display())]
+    #[error(
+        "{}: state directory is locked by another node; stop that node to take over its entries, \
+         or give each node its own directory, which starts empty",
+        .0.display()
+    )]
     InUse(PathBuf),
     /// The directory holds the state of a node from another cluster.
-    #[error("{}: the state belongs to cluster `{cluster}`; use another state directory", path.display())]
+    #[error(
+        "{}: the state belongs to cluster `{cluster}`; start with that cluster name, or none if it \
+         is empty, or see \"Rename a cluster\" in the manual; a new state directory abandons the \
+         saved entries",
+        path.display()
+    )]
     Cluster {
         /// The state file.
         path: PathBuf,
@@ -99,7 +108,7 @@ fn describe_access(path: &Path, why: &io::Error) -> String {
     } else if is_read {
         "check its owner and mode"
     } else if why.kind() == io::ErrorKind::InvalidData {
-        "upgrade the node, or use another state directory"
+        "upgrade the node; a new state directory abandons the saved entries"
     } else {
         "check that the state directory is writable and the disk is not full"
     };

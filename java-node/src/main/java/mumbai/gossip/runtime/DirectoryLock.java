@@ -169,7 +169,8 @@ final class DirectoryLock implements Closeable {
     }
 
     private IOException inUse() {
-        return new IOException(directory + ": state directory is locked by another node; give each node its own");
+        return new IOException(directory + ": state directory is locked by another node; stop that node to take over "
+                + "its entries, or give each node its own directory, which starts empty");
     }
 
     private static void close(FileChannel opened) {
