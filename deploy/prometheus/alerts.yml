@@ -45,12 +45,11 @@ groups:
           summary: "Another node has the id of {{ $labels.instance }}"
           action: Give each node a unique --id. The node that started later refuses registrations.
       - alert: GossipCannotSave
-        # A node waits ten seconds per MB after a failed save, which can be half an hour.
-        expr: increase(mumbai_gossip_failed_saves_total[1h]) >= 2
-        for: 5m
+        # Two minutes outlast a brief stall, and the pause before a snapshot of up to 10 MB is tried again.
+        expr: mumbai_gossip_unsaved_age_seconds > 120
         annotations:
           summary: "{{ $labels.instance }} cannot save its state"
-          action: Check that its state directory is writable and the disk is not full.
+          action: Check that its state directory is writable, and that the disk is neither full nor hung.
       - alert: GossipNotSynchronized
         expr: mumbai_gossip_synchronized == 0
         for: 2m

@@ -36,9 +36,9 @@ tests:
       - {series: 'mumbai_gossip_service_instances{instance="a", service="old", state="deregistered"}', values: 2x10}
       - {series: 'mumbai_gossip_one_way_peers{instance="a"}', values: 0x4 1x5}
       - {series: 'mumbai_gossip_id_conflict{instance="a"}', values: 0x4 1x5}
-      # b failed to save only once.
-      - {series: 'mumbai_gossip_failed_saves_total{instance="a"}', values: 0+60x10}
-      - {series: 'mumbai_gossip_failed_saves_total{instance="b"}', values: 0x7 1x2}
+      # b's disk has been stalled only briefly.
+      - {series: 'mumbai_gossip_unsaved_age_seconds{instance="a"}', values: 0+60x10}
+      - {series: 'mumbai_gossip_unsaved_age_seconds{instance="b"}', values: 0x8 30 90}
       - {series: 'mumbai_gossip_synchronized{instance="a"}', values: 1x10}
       - {series: 'mumbai_gossip_synchronized{instance="b"}', values: 0x10}
       # Answers to forgotten probes are usual.
@@ -84,11 +84,13 @@ tests:
         eval_time: 10m
         # Every minute from 2 to 8.
         exp_samples: [{labels: '{alertname="GossipServiceDown", alertstate="firing", instance="a", service="api"}', value: 7}]
-  - name: GossipCannotSave keeps firing for a large store, whose node retries only every 27 minutes
+  - name: GossipCannotSave ends with the first save that succeeds
     interval: 1m
     input_series:
-      - {series: 'mumbai_gossip_failed_saves_total{instance="a"}', values: 0 1x26 2x26 3x26 4x26}
+      - {series: 'mumbai_gossip_unsaved_age_seconds{instance="a"}', values: 0+60x30 0x69}
+      - {series: 'mumbai_gossip_failed_saves_total{instance="a"}', values: 0+60x30 1800x69}
     promql_expr_test:
-      - expr: count_over_time(ALERTS{alertstate="firing"}[59m30s])
+      - expr: count_over_time(ALERTS{alertstate="firing"}[100m])
         eval_time: 100m
-        exp_samples: [{labels: '{alertname="GossipCannotSave", alertstate="firing", instance="a"}', value: 60}]
+        # Every minute from 3 to 30.
+        exp_samples: [{labels: '{alertname="GossipCannotSave", alertstate="firing", instance="a"}', value: 28}]

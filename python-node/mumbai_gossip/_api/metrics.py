@@ -4,6 +4,7 @@ from collections import Counter
 from typing import NamedTuple
 
 from .._protocol.machine import Machine
+from .._runtime.backlog import Backlog
 
 
 class Metric(NamedTuple):
@@ -24,7 +25,7 @@ class Metric(NamedTuple):
     samples: list[tuple[tuple[str, ...], int]]
 
 
-def metrics(machine: Machine, statistics: Counter[str], failed_saves: int = 0) -> list[Metric]:
+def metrics(machine: Machine, statistics: Counter[str], backlog: Backlog) -> list[Metric]:
     """Returns a node's metrics. `statistics` holds the traffic counters."""
 
     def gauge(name: str, help: str, value: int) -> Metric:
@@ -54,7 +55,12 @@ def metrics(machine: Machine, statistics: Counter[str], failed_saves: int = 0) -
         counter("failed_sends", "Datagrams that could not be sent", statistics["failed_sends"]),
         counter("received_datagrams", "Datagrams received", statistics["messages_received"]),
         counter("received_bytes", "Bytes received in datagrams", statistics["bytes_received"]),
-        counter("failed_saves", "Failed writes of the state file", failed_saves),
+        counter("failed_saves", "Failed writes of the state file", backlog.failed_saves),
+        gauge(
+            "unsaved_age_seconds",
+            "Age of the oldest entry or failed snapshot that is not yet on the disk",
+            int(backlog.unsaved_age()),
+        ),
         counters("refused", "Rejected datagrams and skipped parts by reason", "reason", machine.counters),
         counters("accepted", "Accepted datagrams by the id of their key", "key", machine.accepted_by_key),
         gauge("tombstones", "Deletions that the store remembers", machine.store.tombstone_count),

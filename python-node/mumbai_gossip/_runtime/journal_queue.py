@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from .._wire.entry import Entry
+from .backlog import Backlog
 from .journal import Journal
 from .waits import Wait, Waiters, is_gevent_hub
 
@@ -36,17 +37,16 @@ class JournalQueue:
     Create the queue just before that thread, because it needs locks of the same kind (see `CallQueue`).
     """
 
-    def __init__(self, journal: Journal, warn_of_stall: Callable[[], None]) -> None:
+    def __init__(self, journal: Journal) -> None:
         self._journal = journal
-        self._warn_of_stall = warn_of_stall
+        self.backlog = Backlog()
         self._batches: deque[_Batch] = deque()
         self._is_dropping = False
         # How many entries have entered the queue, and how many of those have been appended or have failed.
         self.added = 0
         self._handled = 0
-        # When the current use of the file began, and when the last one began that has caused a warning.
+        # When the current use of the file began.
         self._busy_since = math.inf
-        self._warned_of = math.inf
         self._is_closed = False
 
         self._new_lock = threading.Lock
@@ -67,6 +67,7 @@ class JournalQueue:
         elif not self._is_dropping:
             self._batches.append(_Batch(None, self.added))
         self._is_dropping = is_full
+        self.backlog.on_stored()
         self._wake()
 
     def _wake(self) -> None:
@@ -88,14 +89,6 @@ class JournalQueue:
         if not self.has_handled(count) and not is_gevent_hub():
             wait = Wait(lambda: self.has_handled(count), lambda: self.deadline(patience))
             self._writers.block(wait, self._new_lock)
-            self.check_stall()
-
-    def check_stall(self) -> None:
-        """Warns, once for each append, if writes have stopped waiting for that append."""
-        since = self._busy_since
-        if since != self._warned_of and time.monotonic() - since >= WRITE_PATIENCE_SECONDS:
-            self._warned_of = since
-            self._warn_of_stall()
 
     def serve(self, on_appended: Callable[[], None], on_error: Callable[[], None]) -> None:
         """Appends entries until the queue is closed. No error ends this, because writes and datagrams wait."""

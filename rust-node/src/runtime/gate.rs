@@ -60,8 +60,6 @@ pub(super) struct Gate {
     progress: Progress,
     answers: Held<Answer>,
     datagrams: Held<Outgoing>,
-    /// When the last append began that was found to be stalled.
-    last_stall: Option<Instant>,
     warnings: Interval,
 }
 
@@ -73,7 +71,6 @@ impl Gate {
             progress: Progress::default(),
             answers: Held::new(WRITE_PATIENCE),
             datagrams: Held::new(SEND_PATIENCE),
-            last_stall: None,
             warnings: Interval::new(60),
         }
     }
@@ -109,8 +106,8 @@ impl Gate {
     pub(super) fn release(&mut self) -> Vec<Outgoing> {
         if self.is_behind() {
             self.progress = self.queue.progress();
-            self.warn_of_stall();
         }
+        self.warn_if_slow();
 
         while let Some(answer) = self.answers.release(self.progress) {
             answer();
@@ -142,17 +139,12 @@ impl Gate {
         answers.into_iter().chain(self.datagrams.deadline(self.progress)).min()
     }
 
-    fn warn_of_stall(&mut self) {
-        let stall = self.progress.busy_since.filter(|time| time.elapsed() >= WRITE_PATIENCE);
-        if stall.is_none() || stall == self.last_stall {
-            return;
-        }
-
-        self.last_stall = stall;
-        if self.warnings.begin() {
+    /// The task does this, because the state directory's own threads may be blocked.
+    fn warn_if_slow(&mut self) {
+        if self.queue.backlog.is_slow() && self.warnings.begin() {
             tracing::warn!(
-                "the disk of {} is slow: an append to the journal has taken over a second, so \
-                 writes have stopped waiting for it, and a crash can lose them; check that disk",
+                "the disk of {} is slow or failing: entries have been unsaved for over two \
+                 seconds, so a crash can lose them; check that disk",
                 self.directory.display()
             );
         }

@@ -10,7 +10,9 @@ use std::io::{self, Write};
 use std::mem;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
+use super::backlog::Backlog;
 use super::chain::{Chain, path_of};
 use super::error::StateError;
 use super::lock::{FILE_MODE, StateLock, is_at};
@@ -84,6 +86,10 @@ impl Journal {
         Arc::clone(&self.queue)
     }
 
+    pub(super) fn backlog(&self) -> &Backlog {
+        &self.queue.backlog
+    }
+
     /// Makes a failed append wait until `write` has returned. An append keeps the journal locked
     /// while it waits, so `write` must not use the journal.
     pub(super) fn during_snapshot<T>(&self, write: impl FnOnce() -> T) -> T {
@@ -143,8 +149,24 @@ impl Journal {
         written
     }
 
+    /// Brings the unsaved entries to the disk, unless that takes a snapshot.
+    pub(crate) fn sync_backlog(&self) {
+        if self.backlog().is_empty() {
+            return;
+        }
+
+        let began = Instant::now();
+        self.append_queued(&mut self.current());
+        self.sync();
+
+        let current = self.current();
+        if !current.has_gap && current.failure.is_none() {
+            self.backlog().on_synced(began);
+        }
+    }
+
     /// Flushes the new lines to the disk, without holding up an append.
-    pub(crate) fn sync(&self) {
+    fn sync(&self) {
         let mut current = self.current();
         let files = mem::take(&mut current.unsynced);
         let has_unsynced_name = mem::take(&mut current.has_unsynced_name);

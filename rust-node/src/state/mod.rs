@@ -9,6 +9,7 @@
 //! | `state.json.invalid`, `state.json.invalid.2`, … | Files that were damaged in whole or in part |
 //! | `lock` | Keeps other nodes out (`lock.rs`) |
 
+mod backlog;
 mod chain;
 mod error;
 mod file;
@@ -20,6 +21,7 @@ mod queue;
 mod saver;
 mod strays;
 
+pub(crate) use backlog::Backlog;
 pub use error::StateError;
 pub(crate) use file::StateFile;
 #[cfg(feature = "node-cli")]

@@ -10,6 +10,7 @@ use std::time::Instant;
 
 use tokio::sync::Notify;
 
+use super::backlog::Backlog;
 use crate::wire::Entry;
 
 /// As many as a full store has by default. Beyond that, a snapshot is cheaper than the queue.
@@ -22,6 +23,7 @@ pub(crate) struct Queue {
     filled: Condvar,
     /// Wakes the task.
     appended: Notify,
+    pub(crate) backlog: Arc<Backlog>,
 }
 
 #[derive(Debug, Default)]
@@ -67,6 +69,8 @@ impl Queue {
             state.progress.added += entries.len() as u64;
             state.batch.entries.extend(entries);
         }
+
+        self.backlog.on_stored();
         state.progress
     }
 

@@ -2,7 +2,6 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
@@ -107,7 +106,6 @@ impl Saver {
         mut self,
         worker: &Worker,
         last: &Receiver<Save>,
-        failures: &AtomicU64,
     ) -> Option<Result<(), StateError>> {
         let mut warnings = Interval::new(60);
         let mut touches = Interval::new(60);
@@ -126,7 +124,7 @@ impl Saver {
             }
 
             if let Err(why) = self.save_if_due(stage, worker) {
-                failures.fetch_add(1, Ordering::Relaxed);
+                self.journal.backlog().on_failed_save();
                 if warnings.begin() {
                     tracing::warn!("{why}; retrying");
                 }
@@ -194,6 +192,7 @@ impl Saver {
     /// Saves the state that `take` returns, unless the node has stopped meanwhile.
     fn save(&mut self, take: impl FnOnce() -> Option<Save>) -> Result<(), StateError> {
         self.saved = None;
+        let began = Instant::now();
         let sequel = self.journal.switch();
         let Some(Save { snapshot, stage }) = take() else { return Ok(()) };
         let time = Instant::now();
@@ -208,6 +207,7 @@ impl Saver {
         })?;
 
         self.journal.on_saved(sequel);
+        self.journal.backlog().on_snapshot(began);
         self.saved = Some(Saved { revision: stage.revision, bytes, time });
         self.awaits_sync = false;
         Ok(())
@@ -223,7 +223,7 @@ fn pause_for(bytes: u64) -> Duration {
 /// large snapshot nor for a runtime that the application blocks.
 pub(crate) fn keep_synced(journal: &Journal, worker: &Worker) {
     while worker.sleep(SYNC_INTERVAL) {
-        journal.sync();
+        journal.sync_backlog();
     }
-    journal.sync();
+    journal.sync_backlog();
 }

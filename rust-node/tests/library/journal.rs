@@ -29,6 +29,10 @@ fn journals(directory: &Path) -> Vec<String> {
     names.filter(|name| name.starts_with("journal.")).collect()
 }
 
+async fn unsaved_age(node: &Node) -> Duration {
+    node.diagnostics().await.unwrap().unsaved_age
+}
+
 fn snapshot_has(directory: &Path, text: &str) -> bool {
     fs::read_to_string(directory.join("state.json")).is_ok_and(|state| state.contains(text))
 }
@@ -80,7 +84,7 @@ fn a_stalled_disk_delays_a_confirmation_and_a_write_only_briefly() {
             soon(node.try_set("own", json!(value))).await.unwrap();
             assert!(stalled.elapsed() >= Duration::from_secs(1), "the write did not wait");
         }
-        assert_eq!(log().matches("is slow").count(), 1, "{}", log());
+        until(async || log().contains("is slow")).await;
 
         let _reader = fs::File::open("state/lock").unwrap();
         until(async || snapshot_has(directory, r#""value":2"#)).await;
@@ -138,7 +142,7 @@ fn a_journal_that_is_not_replayed_is_set_aside_if_it_has_a_newer_entry() {
 }
 
 #[tokio::test]
-async fn failing_snapshots_lose_nothing_and_do_not_pile_up_journals() {
+async fn failing_snapshots_share_a_journal_and_count_as_unsaved_until_one_succeeds() {
     let directory = tempfile::tempdir().unwrap();
     let node = builder(directory.path()).start().await.unwrap();
     obstruct_saves(directory.path());
@@ -146,9 +150,12 @@ async fn failing_snapshots_lose_nothing_and_do_not_pile_up_journals() {
         until(async || node.diagnostics().await.unwrap().failed_saves >= failures).await;
         node.try_set(failures.to_string(), json!(1)).await.unwrap();
     }
-    node.kill().await;
-
     assert_eq!(journals(directory.path()).len(), 2);
+    assert!(unsaved_age(&node).await >= Duration::from_secs(1), "the first failure counts");
+
+    fs::remove_dir(directory.path().join("state.json.new")).unwrap();
+    until(async || unsaved_age(&node).await.is_zero()).await;
+    node.kill().await;
     assert_eq!(restored(directory.path()).await, json!({"0": 1, "1": 1, "2": 1}));
 }
 
@@ -179,6 +186,7 @@ async fn a_large_store_is_not_saved_for_one_write_unless_its_journal_is_removed(
 
     let node = builder(directory.path()).start().await.unwrap();
     node.try_set("late", json!(1)).await.unwrap();
+    until(async || unsaved_age(&node).await.is_zero()).await;
     // The check that restores the lock file also decides whether a snapshot is due.
     let lock = directory.path().join("lock");
     for _ in 0..2 {

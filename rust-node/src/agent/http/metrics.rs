@@ -93,6 +93,9 @@ impl Text {
         self.gauge("id_conflict", help, u8::from(condition.has_id_conflict));
 
         self.counter("failed_saves", "Failed writes of the state file", condition.failed_saves);
+
+        let help = "Age of the oldest entry or failed snapshot that is not yet on the disk";
+        self.gauge("unsaved_age_seconds", help, condition.unsaved_age.as_secs());
     }
 
     fn instances(&mut self, instances: &[Instance]) {

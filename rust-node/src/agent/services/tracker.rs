@@ -46,6 +46,7 @@ pub(crate) struct Condition {
     pub(crate) has_lost_id: bool,
     pub(crate) one_way_peers: usize,
     pub(crate) failed_saves: u64,
+    pub(crate) unsaved_age: Duration,
 }
 
 /// What the tracker must ask the node for, because the node's events do not carry it.
@@ -249,6 +250,7 @@ impl Tracker {
             has_lost_id: !diagnostics.holds_id,
             one_way_peers: peers.iter().filter(|peer| peer.is_one_way).count(),
             failed_saves: diagnostics.failed_saves,
+            unsaved_age: diagnostics.unsaved_age,
         };
         let before = mem::replace(&mut self.condition, condition);
 

@@ -224,10 +224,12 @@ class LifecycleTest {
         node.start();
         assertEquals(1, node.getClusterData("k"));
         assertTrue(node.failedSaves() > 0);
+        assertTrue(node.unsavedAge().isPositive());
 
         node.setLocalData("later", 2);
         Files.delete(obstacle);
-        while (!Files.readString(folder.resolve("state.json")).contains("later")) {
+        while (!Files.readString(folder.resolve("state.json")).contains("later")
+                || node.unsavedAge().isPositive()) {
             Thread.sleep(20);
         }
     }

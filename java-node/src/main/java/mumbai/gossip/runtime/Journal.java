@@ -190,6 +190,11 @@ final class Journal implements Closeable {
         }
     }
 
+    /** Like {@link #findGap}, but does not look for removed files. */
+    synchronized boolean hasGap() {
+        return gap != null;
+    }
+
     /** Returns why the journal has a gap, or null if it has none. */
     synchronized Throwable findGap() {
         boolean isAnyRemoved = own.removeIf(journal -> Files.notExists(files.path(journal)));

@@ -23,6 +23,8 @@ final class JournalQueue {
     /** As many as a full store has by default. Beyond that, a snapshot is cheaper than the queue. */
     static final int MAX_QUEUED_ENTRIES = 65_536;
 
+    final Backlog backlog = new Backlog();
+
     private final ReentrantLock lock = new ReentrantLock();
     private final Condition filled = lock.newCondition();
     private final Condition advanced = lock.newCondition();
@@ -67,6 +69,7 @@ final class JournalQueue {
                 added += stored.size();
                 filled.signal();
             }
+            backlog.onStored();
         } finally {
             lock.unlock();
         }
@@ -124,7 +127,7 @@ final class JournalQueue {
     }
 
     /** Returns how long the current append has taken, or 0 between appends. */
-    long busyNanos() {
+    private long busyNanos() {
         Long since = busySince;
         return since == null ? 0 : System.nanoTime() - since;
     }

@@ -203,7 +203,7 @@ final class Workers {
 
     private void syncJournal(StateFile stateFile) throws InterruptedException {
         while (!ended.await(SYNC_PAUSE_MILLIS, TimeUnit.MILLISECONDS)) {
-            stateFile.syncJournal();
+            stateFile.syncBacklog();
         }
     }
 

@@ -201,6 +201,9 @@ class JournalTest {
         write("k0", "small");
         file.saveIfDue(source);
         assertEquals(List.of(9L), journals());
+        assertTrue(file.queue().backlog.unsavedAge().isPositive());
+        file.syncBacklog();
+        assertTrue(file.queue().backlog.unsavedAge().isZero());
 
         for (int i = 0; i < count; i++) {
             write("k" + i, "y".repeat(500));
@@ -235,6 +238,8 @@ class JournalTest {
         file.queue().add(Collections.nCopies(JournalQueue.MAX_QUEUED_ENTRIES, store.get("k")));
         enqueue("k", "dropped");
         assertFalse(file.isSaved());
+        file.syncBacklog();
+        assertTrue(file.queue().backlog.unsavedAge().isPositive());
 
         file.saveIfDue(source);
         assertTrue(file.isSaved());
@@ -262,7 +267,7 @@ class JournalTest {
         assertThrows(IOException.class, () -> file.saveIfDue(source));
 
         file.saveIfDue(source);
-        assertEquals(1, file.failedSaves());
+        assertEquals(1, file.queue().backlog.failedSaves());
         assertThrows(IOException.class, () -> file.save(source), "a stop does not pause");
     }
 
