@@ -7,7 +7,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from support import NODE, ROOT
+from support import NODE, ROOT, wait_until
 
 # A node saves 100 kB of snapshots per second, so these 6 MB put its next snapshot a minute away.
 _TOMBSTONES = 20_000
@@ -26,6 +26,17 @@ def paste(commands: str, directory: Path, **variables: str) -> subprocess.Comple
     return subprocess.run(
         ["sh", "-c", commands], cwd=directory, env=environment, stdout=subprocess.PIPE, text=True, check=False
     )
+
+
+def back_up(commands: str, directory: Path) -> Path:
+    """Runs a recipe, and returns the backup that it has added."""
+    earlier = set(directory.glob("backup-*"))
+    names = {backup.name for backup in earlier}
+    wait_until("the name is free", lambda: time.strftime("backup-%Y%m%d-%H%M%S", time.gmtime()) not in names)
+
+    assert paste(commands, directory).returncode == 0
+    (backup,) = set(directory.glob("backup-*")) - earlier
+    return backup
 
 
 def write_large_state(directory: Path) -> None:

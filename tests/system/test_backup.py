@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from support import free_port, get, require, require_root, run, wait_until
-from support.backups import paste, recipes, write_large_state
+from support.backups import back_up, paste, recipes, write_large_state
 from support.site import Site
 
 ENTRIES = {"a b/é?": 'two "quoted"\nlines \\', "object": {"port": [80, None]}}
@@ -51,8 +51,9 @@ class Agent:
     def paste(self, commands: str) -> subprocess.CompletedProcess[str]:
         return paste(self.adapted(commands), self.site.directory)
 
-    def start_staging(self) -> None:
+    def start_staging(self, backup: Path) -> None:
         separate, _ = recipes("Roll keys back")
+        separate = separate.replace("BACKUP", backup.name)
         self.site.start(
             "staging", "sh", "-c", self.adapted(separate).replace("mumbai-gossip", f"exec {self.site.node}")
         )
@@ -80,10 +81,9 @@ def agent(site: Site) -> Agent:
     return agent
 
 
-def back_up(agent: Agent, prelude: str = "") -> Path:
+def back_up_agent(agent: Agent, prelude: str = "") -> Path:
     commands, _ = recipes("Back up and restore")
-    assert agent.paste(prelude + commands).returncode == 0
-    backup = agent.site.directory / "backup"
+    backup = back_up(agent.adapted(prelude + commands), agent.site.directory)
     assert '"object"' not in (backup / "state.json").read_text()
     return backup
 
@@ -91,9 +91,9 @@ def back_up(agent: Agent, prelude: str = "") -> Path:
 def test_a_failed_copy_is_repeated_and_never_becomes_the_backup(agent: Agent) -> None:
     commands, _ = recipes("Back up and restore")
     assert agent.paste('cp() { command cp "$@"; return 1; }\n' + commands).returncode != 0
-    assert not (agent.site.directory / "backup").exists()
+    assert not list(agent.site.directory.glob("backup*"))
 
-    backup = back_up(agent, FAILS_ONCE)
+    backup = back_up_agent(agent, FAILS_ONCE)
     assert list(backup.glob("journal.*"))
     assert not (backup / "stale").exists()
 
@@ -102,7 +102,7 @@ def test_a_failed_copy_is_repeated_and_never_becomes_the_backup(agent: Agent) ->
 def test_a_node_without_root_starts_with_the_backup_that_root_has_restored(agent: Agent) -> None:
     require_root()
     require("setpriv")
-    back_up(agent)
+    backup = back_up_agent(agent)
     # After a restart, this deletion is in a journal that continues the backup's journals.
     agent.site.stop("agent", signal.SIGKILL)
     agent.start()
@@ -111,7 +111,8 @@ def test_a_node_without_root_starts_with_the_backup_that_root_has_restored(agent
     os.chown(agent.state, SERVICE_USER, SERVICE_USER)
 
     _, restore = recipes("Back up and restore")
-    assert agent.paste(restore).returncode == 0
+    for _ in range(2):
+        assert agent.paste(restore.replace("BACKUP", backup.name)).returncode == 0
 
     # That user may have no access to the checkout.
     agent.site.node = str(shutil.copy(agent.site.node, agent.site.directory))
@@ -120,8 +121,7 @@ def test_a_node_without_root_starts_with_the_backup_that_root_has_restored(agent
 
 
 def test_a_rollback_writes_the_backups_values_and_stops_at_a_refused_write(agent: Agent) -> None:
-    back_up(agent)
-    agent.start_staging()
+    agent.start_staging(back_up_agent(agent))
     _, roll_back = recipes("Roll keys back")
 
     # The store is full, so it refuses the first key, but would accept the second.
@@ -141,15 +141,13 @@ def test_a_rollback_writes_the_backups_values_and_stops_at_a_refused_write(agent
 
 
 def test_a_second_rollback_writes_nothing_of_the_first_backup(agent: Agent) -> None:
-    first = back_up(agent)
-    agent.start_staging()
+    agent.start_staging(back_up_agent(agent))
     agent.site.stop("staging")
-    shutil.rmtree(first)
 
     agent.command("set", "object", "1")
-    back_up(agent)
+    second = back_up_agent(agent)
     agent.command("set", "object", "2")
-    agent.start_staging()
+    agent.start_staging(second)
 
     _, roll_back = recipes("Roll keys back")
     assert agent.paste(roll_back).returncode == 0

@@ -22,7 +22,7 @@ import pytest
 import yaml
 
 from support import ROOT, node_commands, require, require_root
-from support.backups import paste, recipes, write_large_state
+from support.backups import back_up, paste, recipes, write_large_state
 from support.namespaces import run_isolated
 
 # What Kubernetes writes for the pods of the namespace `default`.
@@ -309,10 +309,16 @@ def manifest():
         assert status == 200 and json.loads(text) == "mumbai", f"{pods[number].name} has lost an entry: {status} {text}"
 
 
-# Stands in for kubectl. The ephemeral container's first copy fails halfway.
+# Stands in for kubectl. A container's name can be used only once, and the container starts only after `debug` has
+# returned. The first copy fails halfway.
 KUBECTL = """
 kubectl() {
-  test "$1" = exec || return 0
+  container=$(echo "$*" | grep -o 'backup[-0-9]*' | head -n 1)
+  case $1 in
+    debug) mkdir "container-$container" || exit; return ;;
+    wait) touch "container-$container/running"; return ;;
+  esac
+  test -e "container-$container/running" || return 1
   test -e failed || { touch failed; echo torn; return 1; }
   until test "$1" = --; do shift; done
   shift
@@ -335,10 +341,11 @@ def backup():
 
     write_large_state(directory / "state/0")
     pod = start()
-    pod.execute("set", "city", "mumbai")
-    (back_up,) = recipes("Back up a pod")
-    assert paste(KUBECTL + back_up.replace("/proc/1/root/state", str(pod.directory)), directory).returncode == 0
-    assert "city" not in json.loads((directory / "backup/state.json").read_text())["entries"]
+    (recipe,) = recipes("Back up a pod")
+    for city in ("bombay", "mumbai"):
+        pod.execute("set", "city", city)
+        copy = back_up(KUBECTL + recipe.replace("/proc/1/root/state", str(pod.directory)), directory)
+    assert "city" not in json.loads((copy / "state.json").read_text())["entries"]
 
     pod.process.kill()
     pod.process.wait()
@@ -346,6 +353,7 @@ def backup():
     pod = start()
 
     separate, roll_back = recipes("Roll keys back")
+    separate = separate.replace("BACKUP", copy.name)
     staging = Process(["sh", "-c", f"cd {directory}\n" + separate.replace("mumbai-gossip", commands["rust"][0])])
     staging.wait_for("the backup is open", lambda: staging.has_logged("serving http"))
     forwarded = roll_back.replace("localhost:7100", f"{pod.address}:7100")
