@@ -6,13 +6,12 @@ becomes `set-aside-journal.N`, which no node replays, overwrites or deletes.
 
 import contextlib
 import os
-import re
 
 from .._wire.entry import Entry
 from . import journal
 from .disk import free_name, list_files
 
-_NAME = re.compile(r"set-aside-journal\.[0-9.]+")
+_PREFIX = "set-aside-journal."
 
 
 def tidy(directory: str, replayed: list[int], restored: list[Entry]) -> list[int]:
@@ -21,7 +20,7 @@ def tidy(directory: str, replayed: list[int], restored: list[Entry]) -> list[int
         path = journal.path_of(directory, number)
         with contextlib.suppress(OSError):
             if has_news:
-                os.rename(path, free_name(os.path.join(directory, f"set-aside-journal.{number}")))
+                os.rename(path, free_name(os.path.join(directory, f"{_PREFIX}{number}")))
             else:
                 os.unlink(path)
     return _not_replayed(directory, replayed)
@@ -29,7 +28,7 @@ def tidy(directory: str, replayed: list[int], restored: list[Entry]) -> list[int
 
 def warnings(directory: str, replayed: list[int], restored: list[Entry]) -> list[str]:
     """Returns a warning for each journal that has been set aside, or should be."""
-    paths = [os.path.join(directory, name) for name in sorted(list_files(directory)) if _NAME.fullmatch(name)]
+    paths = [os.path.join(directory, name) for name in sorted(list_files(directory)) if name.startswith(_PREFIX)]
     reviewed = _review(directory, replayed, restored)
     paths += [journal.path_of(directory, number) for number, has_news in reviewed.items() if has_news]
     return [
