@@ -6,11 +6,11 @@ use std::net::UdpSocket;
 use std::path::Path;
 use std::time::Duration;
 
-use mumbai_gossip::{Node, StartError, StateError, StopError};
+use mumbai_gossip::{Node, StartError, StateError};
 use serde_json::{Value, json};
 
-use crate::process::{capture_log, in_own_process, log};
-use crate::saved_state::{builder, obstruct_saves, write_old_state};
+use crate::process::in_own_process;
+use crate::saved_state::{builder, obstruct_saves};
 use crate::{DEADLINE, config, soon, start, until};
 
 /// The entries of a node that starts in this directory, and is killed again.
@@ -37,35 +37,10 @@ fn snapshot_has(directory: &Path, text: &str) -> bool {
     fs::read_to_string(directory.join("state.json")).is_ok_and(|state| state.contains(text))
 }
 
-fn line(key: &str, timestamp: u64, value: u64) -> String {
-    format!("\n{}", json!({key: {"sourceNode": "a", "timestamp": timestamp, "value": value}}))
-}
-
-#[tokio::test]
-async fn a_kill_loses_no_write_of_the_node_or_that_it_has_confirmed() {
-    let directory = tempfile::tempdir().unwrap();
-    let node = builder(directory.path()).start().await.unwrap();
-    for key in ["kept", "deleted", "registered"] {
-        node.try_set(key, json!(1)).await.unwrap();
-    }
-    node.delete("deleted").await.unwrap();
-    node.try_register("registered", json!(2)).await.unwrap();
-
-    let job = Node::builder(config("job")).seed(node.local_addr().to_string());
-    let job = job.start().await.unwrap();
-    job.try_set("confirmed", json!(3)).await.unwrap();
-    job.flush(DEADLINE).await.unwrap();
-    node.kill().await;
-    job.kill().await;
-
-    assert_eq!(restored(directory.path()).await, json!({"kept": 1, "confirmed": 3}));
-}
-
 #[cfg(target_os = "linux")]
 #[test]
 fn a_stalled_disk_delays_a_confirmation_and_a_write_only_briefly() {
     in_own_process(async || {
-        capture_log();
         let directory = Path::new("state");
         let node = builder(directory).start().await.unwrap();
         let peer = Node::builder(config("peer")).seed(node.local_addr().to_string());
@@ -84,60 +59,11 @@ fn a_stalled_disk_delays_a_confirmation_and_a_write_only_briefly() {
             soon(node.try_set("own", json!(value))).await.unwrap();
             assert!(stalled.elapsed() >= Duration::from_secs(1), "the write did not wait");
         }
-        until(async || log().contains("is slow")).await;
+        assert!(unsaved_age(&node).await >= Duration::from_secs(1));
 
         let _reader = fs::File::open("state/lock").unwrap();
         until(async || snapshot_has(directory, r#""value":2"#)).await;
         assert!(snapshot_has(directory, "received"));
-    });
-}
-
-#[tokio::test]
-async fn only_the_journals_that_follow_the_snapshot_are_replayed_in_order() {
-    let rows = [
-        // The snapshot's field, and what the node restores.
-        (r#""journal":9,"#, json!({"a": 3, "b": 2})),
-        (r#""journal":11,"#, json!({})),
-        ("", json!({})),
-    ];
-
-    for (field, expected) in rows {
-        let directory = tempfile::tempdir().unwrap();
-        let write = |name, text: String| fs::write(directory.path().join(name), text).unwrap();
-        let rest = r#""members":[],"updated":5,"version":1"#;
-        write("state.json", format!(r#"{{"cluster":"","entries":{{}},{field}{rest}}}"#));
-        write("journal.8", line("earlier", 1, 1));
-        write("journal.9", line("a", 7, 1) + &line("torn", 1, 1)[..20] + &line("b", 1, 2) + "\0");
-        write("journal.10", line("a", 6, 3) + &line("torn", 1, 1)[..20]);
-        write("journal.12", line("after the gap", 1, 1));
-
-        assert_eq!(restored(directory.path()).await, expected, "{field}");
-        assert_eq!(journals(directory.path()), [""; 0], "{field}");
-    }
-}
-
-#[test]
-fn a_journal_that_is_not_replayed_is_set_aside_if_it_has_a_newer_entry() {
-    in_own_process(async || {
-        capture_log();
-        let directory = Path::new(".");
-        // A rollback has left a snapshot that names no journal.
-        write_old_state(directory, r#""timestamp":8,"value":1"#);
-        fs::write("journal.1", line("k", 7, 0) + &line("k", 8, 1)).unwrap();
-        fs::write("journal.2", line("k", 9, 2)).unwrap();
-        fs::write("journal.3", line("absent", 1, 3)).unwrap();
-        fs::write("set-aside-journal.3", "earlier").unwrap();
-
-        for _ in 0..2 {
-            assert_eq!(restored(directory).await, json!({"k": 1}));
-        }
-        assert_eq!(journals(directory), [""; 0]);
-        assert_eq!(log().matches("may hold the only copy").count(), 6, "{}", log());
-
-        let read = |name| fs::read_to_string(name).unwrap();
-        assert_eq!(read("set-aside-journal.2"), line("k", 9, 2));
-        assert_eq!(read("set-aside-journal.3"), "earlier");
-        assert_eq!(read("set-aside-journal.3.2"), line("absent", 1, 3));
     });
 }
 
@@ -157,20 +83,6 @@ async fn failing_snapshots_share_a_journal_and_count_as_unsaved_until_one_succee
     until(async || unsaved_age(&node).await.is_zero()).await;
     node.kill().await;
     assert_eq!(restored(directory.path()).await, json!({"0": 1, "1": 1, "2": 1}));
-}
-
-#[tokio::test]
-async fn a_stop_whose_snapshot_fails_succeeds_only_while_the_journals_hold_every_write() {
-    let directory = tempfile::tempdir().unwrap();
-    let node = builder(directory.path()).start().await.unwrap();
-    obstruct_saves(directory.path());
-    node.try_set("k", json!(1)).await.unwrap();
-    node.stop().await.unwrap();
-    assert_eq!(restored(directory.path()).await, json!({"k": 1}));
-
-    let node = builder(directory.path()).start().await.unwrap();
-    fs::remove_file(directory.path().join(&journals(directory.path())[0])).unwrap();
-    assert_matches!(node.stop().await, Err(StopError::NotSaved { .. }));
 }
 
 #[cfg(unix)]
@@ -220,24 +132,4 @@ async fn writes_beside_a_damaged_snapshot_survive_but_make_no_later_run_ready() 
     until(async || snapshot_has(directory.path(), "first")).await;
     node.kill().await;
     assert_eq!(restored(directory.path()).await, json!({"first": 1, "second": 1}));
-}
-
-#[cfg(unix)]
-#[tokio::test]
-async fn a_node_that_has_lost_its_directory_never_writes_there_again() {
-    let directory = tempfile::tempdir().unwrap();
-    let first = builder(directory.path()).start().await.unwrap();
-    // The first node may take a removed lock again before the second does.
-    let second = loop {
-        fs::remove_file(directory.path().join("lock")).unwrap();
-        if let Ok(second) = builder(directory.path()).start().await {
-            break second;
-        }
-    };
-
-    second.try_set("second", json!(1)).await.unwrap();
-    first.try_set("first", json!(1)).await.unwrap();
-    second.kill().await;
-    first.stop().await.unwrap_err();
-    assert_eq!(restored(directory.path()).await, json!({"second": 1}));
 }

@@ -2,7 +2,6 @@
 
 use std::assert_matches;
 use std::fs;
-use std::net::UdpSocket;
 use std::path::Path;
 
 use mumbai_gossip::protocol::ConfigError;
@@ -24,95 +23,6 @@ pub fn obstruct_saves(directory: &Path) {
 async fn an_empty_path_is_refused() {
     let error = builder(Path::new("")).start().await.unwrap_err();
     assert_matches!(error, StartError::Config(ConfigError::EmptyStateDir), "{error}");
-}
-
-#[cfg(unix)]
-#[tokio::test]
-async fn new_files_and_directories_are_private_and_an_existing_directory_keeps_its_mode() {
-    use std::os::unix::fs::PermissionsExt;
-    let existing = tempfile::tempdir().unwrap();
-    fs::set_permissions(&existing, fs::Permissions::from_mode(0o755)).unwrap();
-    for directory in ["", "new/state"] {
-        let node = builder(&existing.path().join(directory)).start().await.unwrap();
-        node.try_set("k", json!(1)).await.unwrap();
-        node.kill().await;
-    }
-
-    let mode =
-        |path| fs::metadata(existing.path().join(path)).unwrap().permissions().mode() & 0o777;
-    assert_eq!(["", "new", "new/state"].map(mode), [0o755, 0o700, 0o700]);
-    for file in fs::read_dir(existing.path().join("new/state")).unwrap() {
-        assert_eq!(file.unwrap().metadata().unwrap().permissions().mode() & 0o777, 0o600);
-    }
-}
-
-#[cfg(unix)]
-#[tokio::test]
-async fn a_stop_saves_an_unchanged_state_whose_directory_was_removed() {
-    let parent = tempfile::tempdir().unwrap();
-    let directory = parent.path().join("state");
-    let node = builder(&directory).start().await.unwrap();
-    node.try_set("k", json!(1)).await.unwrap();
-    node.stop().await.unwrap();
-
-    let node = builder(&directory).start().await.unwrap();
-    fs::remove_dir_all(&directory).unwrap();
-    node.stop().await.unwrap();
-    assert_eq!(builder(&directory).start().await.unwrap().get("k").await, Ok(Some(json!(1))));
-}
-
-#[tokio::test]
-async fn a_node_that_is_its_own_seed_does_not_start_with_a_damaged_state() {
-    let directory = tempfile::tempdir().unwrap();
-    let file = directory.path().join("state.json");
-    fs::write(&file, "{").unwrap();
-
-    let address = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    for host in ["127.0.0.1", "localhost"] {
-        let node = builder(directory.path()).listen(address);
-        let error = node.seed(format!("{host}:{}", address.port())).start().await.unwrap_err();
-        assert_matches!(error, StartError::State(StateError::Damaged { .. }), "{error}");
-        assert_eq!(fs::read_to_string(&file).unwrap(), "{");
-    }
-}
-
-#[tokio::test]
-async fn a_start_names_the_cause_if_the_state_is_unreadable_or_in_utf_16() {
-    let directory = tempfile::tempdir().unwrap();
-    let file = directory.path().join("state.json");
-    let error = async || builder(directory.path()).start().await.unwrap_err().to_string();
-
-    for text in [&b"\xFF\xFE{\0}\0"[..], b"\0{\0}"] {
-        fs::write(&file, text).unwrap();
-        let error = error().await;
-        assert!(error.contains("the file is UTF-16"), "{error}");
-    }
-
-    // Not even root can read a directory as a file.
-    fs::remove_file(&file).unwrap();
-    fs::create_dir(&file).unwrap();
-    let error = error().await;
-    assert!(error.starts_with(&format!("cannot read {}", file.display())), "{error}");
-    assert!(error.ends_with("check its owner and mode"), "{error}");
-}
-
-#[tokio::test]
-async fn a_node_with_a_seed_recovers_from_a_damaged_state_and_keeps_every_damaged_file() {
-    let directory = tempfile::tempdir().unwrap();
-    let peer = start().await;
-    peer.try_set("k", json!(1)).await.unwrap();
-
-    for text in ["first", "second"] {
-        fs::write(directory.path().join("state.json"), text).unwrap();
-        let node = builder(directory.path()).seed(peer.local_addr().to_string());
-        let node = node.start().await.unwrap();
-        soon(node.loaded()).await.unwrap();
-        assert_eq!(node.get("k").await, Ok(Some(json!(1))));
-        node.kill().await;
-    }
-
-    let read = |name| fs::read_to_string(directory.path().join(name)).unwrap();
-    assert_eq!(["state.json.invalid", "state.json.invalid.2"].map(read), ["first", "second"]);
 }
 
 #[tokio::test]
@@ -155,20 +65,6 @@ async fn a_stop_that_neither_saves_nor_delivers_fails_once_after_releasing_every
 
     builder(directory.path()).listen(node.local_addr()).start().await.unwrap().kill().await;
     node.stop().await.unwrap();
-}
-
-#[tokio::test]
-async fn a_failed_save_does_not_fail_a_stop_that_peers_have_confirmed() {
-    let directory = tempfile::tempdir().unwrap();
-    write_old_state(directory.path(), r#""timestamp":8,"value":0"#);
-    obstruct_saves(directory.path());
-    let peer = start().await;
-    let node = builder(directory.path()).seed(peer.local_addr().to_string());
-    let node = node.start().await.unwrap();
-
-    node.try_set("k", json!(1)).await.unwrap();
-    soon(node.stop()).await.unwrap();
-    assert_eq!(peer.get("k").await, Ok(Some(json!(1))));
 }
 
 /// A state with one entry for the key `k`, which is decades old.

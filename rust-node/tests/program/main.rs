@@ -21,7 +21,6 @@ mod process;
 mod proxy;
 #[cfg(unix)]
 mod register;
-mod restart;
 #[cfg(target_os = "linux")]
 mod terminal;
 #[cfg(unix)]

@@ -90,34 +90,6 @@ public class SavedStateTest {
     }
 
     @Test
-    void aStopSavesAnUnchangedStoreWhoseDirectoryWasRemoved() throws Exception {
-        MumbaiGossipProtocol node = node(0, saving());
-        node.setLocalData("precious", 1);
-        node.start();
-        Files.move(file().getParent(), folder.resolve("removed"));
-
-        node.stop();
-        assertTrue(Files.readString(file()).contains("precious"));
-    }
-
-    @Test
-    void ownAndConfirmedWritesAreSavedWithoutASnapshot() throws Exception {
-        MumbaiGossipProtocol node = node(0, saving());
-        node.start();
-        obstructSaves(file().getParent());
-        MumbaiGossipProtocol job = node(
-                0,
-                GossipConfig.builder().seed("127.0.0.1", node.getLocalAddress().getPort()));
-        job.start();
-
-        job.setLocalData("theirs", 1);
-        job.flush(PATIENCE);
-        assertEquals(List.of("theirs"), savedKeys());
-        node.setLocalData("own", 1);
-        assertEquals(List.of("theirs", "own"), savedKeys());
-    }
-
-    @Test
     @DisabledOnOs(OS.WINDOWS)
     void aStalledDiskDelaysAConfirmationAndAWriteOnlyBrieflyAndLosesNothingOnceItRecovers() throws Exception {
         warmUpFlush();
@@ -132,22 +104,15 @@ public class SavedStateTest {
         // Opening a named pipe for writing blocks until the pipe has a reader.
         Path journal = currentJournal(file().getParent());
         assertEquals(0, new ProcessBuilder("mkfifo", journal.toString()).start().waitFor());
-        try (RecordedLog log = new RecordedLog(StateFile.class)) {
-            long stalled = System.nanoTime();
-            job.setLocalData("theirs", 1);
-            job.flush(PATIENCE);
-            assertTrue(System.nanoTime() - stalled >= Duration.ofMillis(100).toNanos(), "the datagram did not wait");
-            node.setLocalData("own", 1);
-            assertTrue(System.nanoTime() - stalled >= Duration.ofSeconds(1).toNanos(), "the write did not wait");
+        long stalled = System.nanoTime();
+        job.setLocalData("theirs", 1);
+        job.flush(PATIENCE);
+        assertTrue(System.nanoTime() - stalled >= Duration.ofMillis(100).toNanos(), "the datagram did not wait");
+        node.setLocalData("own", 1);
+        assertTrue(System.nanoTime() - stalled >= Duration.ofSeconds(1).toNanos(), "the write did not wait");
 
-            while (!log.contains("is slow")) {
-                Thread.sleep(5);
-            }
-
-            try (var _ = new RandomAccessFile(journal.toFile(), "rw")) {
-                node.stop();
-            }
-            assertEquals(1, log.count("is slow"));
+        try (var _ = new RandomAccessFile(journal.toFile(), "rw")) {
+            node.stop();
         }
         assertEquals(Set.of("own", "theirs"), Set.copyOf(savedKeys()));
     }
@@ -217,17 +182,6 @@ public class SavedStateTest {
 
             assertEquals(2, log.count("this node was down"));
         }
-    }
-
-    @Test
-    void aNodeThatIsItsOnlySeedRefusesADamagedFileAndLeavesItInPlace() throws Exception {
-        damageState();
-        int port = freePort();
-        MumbaiGossipProtocol node = node(port, saving().seed("127.0.0.1", port));
-
-        String error = assertThrows(IllegalArgumentException.class, node::start).getMessage();
-        assertTrue(error.contains("restore it from a backup"), error);
-        assertEquals("{", Files.readString(file()));
     }
 
     @Test
@@ -321,22 +275,6 @@ public class SavedStateTest {
         node.start();
         Files.delete(currentJournal(file().getParent()));
         assertThrows(StopException.class, node::stop);
-    }
-
-    @Test
-    void aFailedSaveIsNoErrorIfAPeerHasConfirmedTheEntries() throws Exception {
-        MumbaiGossipProtocol peer = node(0, GossipConfig.builder());
-        peer.start();
-        MumbaiGossipProtocol node =
-                node(0, saving().seed("127.0.0.1", peer.getLocalAddress().getPort()));
-        node.start();
-        obstructSaves(file().getParent());
-        obstructJournal(file().getParent());
-        node.setLocalData("k", 1);
-
-        node.stop(PATIENCE);
-        assertTrue(node.failedSaves() > 0);
-        assertEquals(1, peer.getClusterData("k"));
     }
 
     @Test

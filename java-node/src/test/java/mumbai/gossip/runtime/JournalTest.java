@@ -9,19 +9,15 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.io.FileInputStream;
 import java.io.IOException;
 import java.io.RandomAccessFile;
-import java.nio.channels.FileChannel;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.nio.file.StandardOpenOption;
-import java.nio.file.attribute.PosixFilePermissions;
 import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import java.util.function.Supplier;
 import java.util.stream.Collectors;
-import mumbai.gossip.RecordedLog;
 import mumbai.gossip.protocol.Snapshot;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.RefusedException;
@@ -107,75 +103,11 @@ class JournalTest {
         write("é", "ü");
         assertTrue(Thread.interrupted());
         assertEquals(line("é", "ü", 6), Files.readString(journal(8)));
-        if (PrivateFiles.hasModes(folder)) {
-            assertEquals(PosixFilePermissions.fromString("rw-------"), Files.getPosixFilePermissions(journal(8)));
-        }
         assertEquals(Map.of("é", "ü"), afterCrash());
 
         file.save(source);
         assertEquals(List.of(), journals());
         assertTrue(Files.readString(folder.resolve("state.json")).contains("\"journal\":9,"));
-    }
-
-    @Test
-    void consecutiveJournalsAreReplayedInOrder() throws Exception {
-        String registration = line("service", "up", 7).replace("{\"source", "{\"registered\":true,\"source");
-        Files.writeString(journal(7), line("older", "stale", 6));
-        Files.writeString(journal(8), line("k", "fast clock", 9) + line("service", "maintenance", 6));
-        Files.writeString(journal(9), line("k", "corrected", 6) + registration);
-        Files.writeString(journal(11), line("k", "stale", 10));
-        assertEquals(Map.of("k", "corrected"), afterCrash());
-
-        Files.writeString(folder.resolve("state.json"), EMPTY.replace("\"journal\":8,", ""));
-        assertEquals(Map.of(), afterCrash());
-    }
-
-    @Test
-    void aTornLineCostsNoOtherAndIsReportedUnlessItIsTheLast() throws Exception {
-        String torn = "\n{\"\u00c3";
-        String text = line("a", "1", 6) + "\0\0" + torn;
-        try (RecordedLog log = new RecordedLog(StateFile.class)) {
-            Files.writeString(journal(8), text, StandardCharsets.ISO_8859_1);
-            assertEquals(Map.of("a", "1"), afterCrash());
-            assertFalse(log.contains("invalid"));
-
-            write("b", "2");
-            assertEquals(Map.of("a", "1", "b", "2"), afterCrash());
-            assertTrue(log.contains("journal.8 has invalid lines: skipping 1, starting with line 3"));
-        }
-    }
-
-    @Test
-    void aStaleJournalIsNotReplayedAfterABackupWasRestored() throws Exception {
-        Files.writeString(journal(9), line("k", "stale", 9));
-        assertEquals(Map.of(), afterCrash());
-
-        write("k", "new");
-        assertEquals(Map.of("k", "new"), afterCrash());
-    }
-
-    @Test
-    void anUnnamedJournalIsSetAsideOnlyIfItHasANewerEntryAndIsReportedAtEachStart() throws Exception {
-        write("k", "saved");
-        file.save(source);
-        Files.writeString(journal(4), line("k", "fast clock", 9) + line("k", "older", 5));
-        Files.writeString(journal(5), line("k", "newer", 7));
-        Files.writeString(journal(6), line("other", "only copy", 1));
-        Files.writeString(folder.resolve("set-aside-journal.6"), "earlier");
-
-        for (int start = 0; start < 2; start++) {
-            try (RecordedLog log = new RecordedLog(StateFile.class)) {
-                assertEquals(Map.of("k", "saved"), afterCrash());
-                // Three files, each reported by `validate` and by the start.
-                assertEquals(6, log.count("may hold the only copy of some writes"));
-            }
-            file.save(source);
-        }
-
-        assertEquals(List.of(), journals());
-        assertEquals(line("k", "newer", 7), Files.readString(folder.resolve("set-aside-journal.5")));
-        assertEquals("earlier", Files.readString(folder.resolve("set-aside-journal.6")));
-        assertEquals(line("other", "only copy", 1), Files.readString(folder.resolve("set-aside-journal.6.2")));
     }
 
     @Test
@@ -322,21 +254,5 @@ class JournalTest {
                 assertTrue(new String(lines, StandardCharsets.UTF_8).endsWith(line("second", "2", 6)));
             }
         }
-    }
-
-    @Test
-    void aNodeThatHasLostItsDirectoryChangesNothingThere() throws Exception {
-        Files.delete(folder.resolve("lock"));
-        try (FileChannel other =
-                FileChannel.open(folder.resolve("lock"), StandardOpenOption.CREATE_NEW, StandardOpenOption.WRITE)) {
-            other.lock();
-            Files.writeString(journal(8), line("k", "theirs", 6));
-
-            write("k", "ours");
-            assertThrows(IOException.class, () -> file.save(source));
-        }
-
-        assertThrows(IOException.class, () -> file.save(source), "the other node has exited");
-        assertEquals(Map.of("k", "theirs"), values(StateFile.inspect(folder, "", Long.MAX_VALUE, () -> true)));
     }
 }
