@@ -1,72 +1,16 @@
 //! The file with the keys of a node, which may change while the node runs (chapter 15).
 
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
 
 use mumbai_gossip_proto::KeyFileError;
 use mumbai_gossip_proto::internal::{parse_key_file, read_key_file};
 use sha2::{Digest, Sha256};
 
-use crate::runtime::Worker;
 use crate::sealed::Keyring;
 
-/// The time between two reads.
-const INTERVAL: Duration = Duration::from_secs(1);
-/// The minimum time between two warnings about the same error.
-const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 const KEY_DIGITS: usize = 64;
 
-/// The path of the key file that a node follows, if it follows one.
-#[derive(Debug, Default)]
-pub(crate) struct Followed(Mutex<Option<PathBuf>>);
-
-impl Followed {
-    /// Returns the previous path.
-    pub(crate) fn replace(&self, path: PathBuf) -> Option<PathBuf> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).replace(path)
-    }
-
-    fn get(&self) -> Option<PathBuf> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-}
-
-/// Replaces the keys of a node when the file changes, until the node stops. Blocks.
-pub(crate) fn follow(followed: &Followed, worker: &Worker) {
-    let mut file = KeyFile::new(PathBuf::new());
-    let mut warned: Option<(String, Instant)> = None;
-    while let Some(path) = followed.get() {
-        if path != file.path {
-            file = KeyFile::new(path);
-        }
-
-        match worker.abandonable(|| file.check()) {
-            Ok(None) => {}
-            Ok(Some(keyring)) => {
-                tracing::info!(file = %file.path.display(), keys = ?keyring, "loaded encryption keys");
-                // A node with a key file has keys, so this cannot fail.
-                worker.call(|machine, _| drop(machine.replace_keys(keyring)));
-            }
-            Err(why) => {
-                let why = why.to_string();
-                let is_new = |(text, at): &(String, Instant)| {
-                    *text != why || at.elapsed() >= WARNING_INTERVAL
-                };
-                if warned.as_ref().is_none_or(is_new) {
-                    tracing::warn!("{why}; keeping the current keys");
-                    warned = Some((why, Instant::now()));
-                }
-            }
-        }
-
-        if !worker.sleep(INTERVAL) {
-            return;
-        }
-    }
-}
-
-/// Logs the warnings that [`follow`] would log about a valid file.
+/// Logs the warnings that a node would log about a valid file.
 #[cfg(feature = "node-cli")]
 pub(crate) fn inspect(path: &Path) {
     let mut file = KeyFile::new(path.to_owned());
@@ -79,8 +23,8 @@ pub(crate) fn inspect(path: &Path) {
 type TextHash = [u8; 32];
 
 /// A key file, and what earlier reads have found in it.
-struct KeyFile {
-    path: PathBuf,
+pub(crate) struct KeyFile {
+    pub(crate) path: PathBuf,
     /// The text that the last read found.
     last: Option<TextHash>,
     /// The text whose keys are used.
@@ -90,13 +34,13 @@ struct KeyFile {
 }
 
 impl KeyFile {
-    fn new(path: PathBuf) -> Self {
+    pub(crate) fn new(path: PathBuf) -> Self {
         Self { path, last: None, used: None, shared: None }
     }
 
     /// Reads the file. Returns its keys if they are new and two reads in a row found the same text,
     /// because a file that is changing could be half written (MGP1-SEA-013).
-    fn check(&mut self) -> Result<Option<Keyring>, KeyFileError> {
+    pub(crate) fn check(&mut self) -> Result<Option<Keyring>, KeyFileError> {
         let text = read_key_file(&self.path)?;
         let found = Some(Sha256::digest(&text).into());
 

@@ -6,10 +6,12 @@ pub(crate) mod error;
 mod gate;
 mod host;
 mod inbox;
+mod keys;
 mod log;
 pub(crate) mod node;
 mod own_address;
 mod rate_limit;
+mod saving;
 mod seeds;
 mod socket;
 mod subscription;
@@ -18,10 +20,8 @@ mod traffic;
 mod waits;
 mod workers;
 
-pub(crate) use rate_limit::Interval;
 #[cfg(feature = "node-cli")]
 pub(crate) use seeds::{check_seed_names, is_host_name};
-pub(crate) use workers::Worker;
 
 pub use builder::{NodeBuilder, StartError};
 pub use error::{FlushError, NodeError, StopError, WriteError};

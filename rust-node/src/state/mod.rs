@@ -26,5 +26,6 @@ pub use error::StateError;
 pub(crate) use file::StateFile;
 #[cfg(feature = "node-cli")]
 pub(crate) use file::inspect;
+pub(crate) use journal::Journal;
 pub(crate) use queue::{Progress, Queue};
-pub(crate) use saver::{Save, Saver, keep_synced};
+pub(crate) use saver::{Save, Saver, Stage};

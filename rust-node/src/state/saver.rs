@@ -1,8 +1,7 @@
-//! The threads that save a running node's snapshots, and sync its journal.
+//! Saves a running node's snapshots when they are due.
 
 use std::io;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use super::error::StateError;
@@ -10,12 +9,7 @@ use super::file::StateFile;
 use super::journal::Journal;
 use super::queue::Queue;
 use crate::protocol::{Machine, Snapshot};
-use crate::runtime::{Interval, Worker};
 
-/// The time between two checks whether a snapshot is due.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The pause between two syncs of the journal. It leaves a sync time to finish within a second.
-const SYNC_INTERVAL: Duration = Duration::from_millis(500);
 /// The bytes per millisecond that snapshots may cost beyond the journal's. A store of up to 100 kB
 /// is therefore saved every second.
 ///
@@ -37,13 +31,13 @@ impl Save {
 
 /// What decides whether a node's state may be saved, and needs to be.
 #[derive(Clone, Copy)]
-struct Stage {
+pub(crate) struct Stage {
     revision: u64,
-    is_loaded: bool,
+    pub(crate) is_loaded: bool,
 }
 
 impl Stage {
-    fn of(machine: &Machine) -> Self {
+    pub(crate) fn of(machine: &Machine) -> Self {
         Self { revision: machine.revision(), is_loaded: machine.is_loaded() }
     }
 }
@@ -100,36 +94,25 @@ impl Saver {
         self.journal.queue()
     }
 
-    /// Saves snapshots, and blocks until the node stops. A node that stops cleanly sends its final
-    /// state through `last`. Returns the result of saving that state, or `None` if there was none.
-    pub(crate) fn follow(
-        mut self,
-        worker: &Worker,
-        last: &Receiver<Save>,
-    ) -> Option<Result<(), StateError>> {
-        let mut warnings = Interval::new(60);
-        let mut touches = Interval::new(60);
+    /// Saves the state that `take` returns, if a snapshot is due.
+    pub(crate) fn save_if_due(
+        &mut self,
+        stage: Stage,
+        take: impl FnOnce() -> Option<Save>,
+    ) -> Result<(), StateError> {
+        let result = if !self.may_save(stage) {
+            self.journal.failure().map_or(Ok(()), Err)
+        } else if self.is_due(stage) {
+            self.save(take)
+        } else {
+            Ok(())
+        };
+        result.inspect_err(|_| self.journal.backlog().on_failed_save())
+    }
 
-        loop {
-            match last.recv_timeout(CHECK_INTERVAL) {
-                Ok(save) => return Some(self.save_last(save)),
-                Err(RecvTimeoutError::Disconnected) => return None,
-                Err(RecvTimeoutError::Timeout) => {}
-            }
-
-            self.journal.check_file();
-            let Some(stage) = worker.call(|machine, _| Stage::of(machine)) else { continue };
-            if stage.is_loaded && touches.begin() {
-                self.file.touch();
-            }
-
-            if let Err(why) = self.save_if_due(stage, worker) {
-                self.journal.backlog().on_failed_save();
-                if warnings.begin() {
-                    tracing::warn!("{why}; retrying");
-                }
-            }
-        }
+    /// Records that the node is ready.
+    pub(crate) fn touch(&self) {
+        self.file.touch();
     }
 
     fn may_save(&self, stage: Stage) -> bool {
@@ -146,18 +129,8 @@ impl Saver {
         time.elapsed() >= pause_for(unearned) && revision != stage.revision
     }
 
-    fn save_if_due(&mut self, stage: Stage, worker: &Worker) -> Result<(), StateError> {
-        if !self.may_save(stage) {
-            self.journal.failure().map_or(Ok(()), Err)
-        } else if self.is_due(stage) {
-            self.save(|| worker.call(|machine, _| Save::of(machine)))
-        } else {
-            Ok(())
-        }
-    }
-
     /// Saves even an unchanged state, because the file may have been removed since the last check.
-    fn save_last(&mut self, save: Save) -> Result<(), StateError> {
+    pub(crate) fn save_last(&mut self, save: Save) -> Result<(), StateError> {
         if save.stage.is_loaded {
             self.file.touch();
         }
@@ -217,13 +190,4 @@ impl Saver {
 /// The time in which a node earns a snapshot of this size.
 fn pause_for(bytes: u64) -> Duration {
     Duration::from_millis(bytes / ALLOWANCE)
-}
-
-/// Syncs the journal until the node stops. This has its own thread, so that it waits neither for a
-/// large snapshot nor for a runtime that the application blocks.
-pub(crate) fn keep_synced(journal: &Journal, worker: &Worker) {
-    while worker.sleep(SYNC_INTERVAL) {
-        journal.sync_backlog();
-    }
-    journal.sync_backlog();
 }
