@@ -57,6 +57,9 @@ final class Journal implements Closeable {
     /** Why the journal has a gap, or null. */
     private Throwable gap;
 
+    /** Whether the snapshot's journals lead to the current journal, and had no gap when that journal began. */
+    private volatile boolean isChained;
+
     private boolean isClosed;
 
     Journal(Path directory, DirectoryLock lock, JournalQueue queue) {
@@ -69,6 +72,14 @@ final class Journal implements Closeable {
     /** Takes over the journals whose entries the node has restored. */
     void adopt(Collection<Long> numbers) {
         own.addAll(numbers);
+    }
+
+    boolean isChained() {
+        return isChained;
+    }
+
+    void setChained(boolean isChained) {
+        this.isChained = isChained;
     }
 
     Set<Long> ownNumbers() {
@@ -211,36 +222,32 @@ final class Journal implements Closeable {
      *
      * @param isRetry whether the last snapshot has failed. Its journal then serves again, so that journals do not pile
      *     up, unless a gap would make an older line win against the new snapshot
-     * @return whether the earlier journals have a gap
      */
-    synchronized boolean beginSnapshot(boolean isRetry) throws IOException {
+    synchronized void beginSnapshot(boolean isRetry) throws IOException {
         boolean hadGap = findGap() != null;
         boolean isReused = isRetry && !hadGap;
         boolean needsNext = own.contains(number) && hasLines(number) && !isReused;
-        hadGap |= skipStraysFrom(needsNext ? number + 1 : number);
+        skipStraysFrom(needsNext ? number + 1 : number);
+        isChained &= !hadGap;
 
         closeFile();
         bytes = 0;
         gap = null;
-        return hadGap;
     }
 
-    /**
-     * Moves past any journal that is not this node's own, if a replay would reach it from the current journal. Returns
-     * whether that was needed, because the earlier journals then no longer lead to the current journal.
-     */
-    synchronized boolean skipStrays() throws IOException {
-        return skipStraysFrom(number);
+    /** Moves past any journal that is not this node's own, if a replay would reach it from the current journal. */
+    synchronized void skipStrays() throws IOException {
+        skipStraysFrom(number);
     }
 
     /** Changes nothing if it throws. */
-    private boolean skipStraysFrom(long first) throws IOException {
+    private void skipStraysFrom(long first) throws IOException {
         long free = first;
         while (isStray(free) || isStray(free + 1)) {
             free++;
         }
         number = free;
-        return free != first;
+        isChained &= free == first;
     }
 
     private boolean isStray(long journal) throws IOException {
@@ -254,8 +261,9 @@ final class Journal implements Closeable {
                 > 0;
     }
 
-    /** Deletes this node's journals that a finished snapshot has replaced. */
-    void deleteReplaced() throws IOException {
+    /** Deletes this node's journals that a saved snapshot has replaced. */
+    void onSaved() throws IOException {
+        isChained = true;
         for (long replaced : ownNumbers()) {
             if (replaced != number() && !lock.isReplaced()) {
                 own.remove(replaced);

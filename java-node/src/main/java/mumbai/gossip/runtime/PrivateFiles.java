@@ -13,6 +13,7 @@ import java.util.Set;
 
 /** Creates files and directories that only their owner can access, on file systems that have modes. */
 final class PrivateFiles {
+    private static final System.Logger LOGGER = BackgroundLogger.awaited(StateFile.class);
     private static final String FILE_MODE = "rw-------";
     private static final String DIRECTORY_MODE = "rwx------";
 
@@ -50,6 +51,17 @@ final class PrivateFiles {
             channel.force(true);
         } catch (IOException _) {
             // Windows and some network file systems cannot sync a directory.
+        }
+    }
+
+    /** Removes what a failed write has left, so that it does not keep the disk full. */
+    static void removePartial(Path file) {
+        try {
+            if (Files.isRegularFile(file, LinkOption.NOFOLLOW_LINKS)) {
+                Files.delete(file);
+            }
+        } catch (IOException e) {
+            LOGGER.log(System.Logger.Level.DEBUG, "cannot remove " + file, e);
         }
     }
 

@@ -59,17 +59,17 @@ final class Workers {
 
     /** Keeps the journal, takes snapshots when they are due and after {@link #stop}, and then closes the file. */
     void startState(StateFile stateFile, Supplier<Snapshot> state) {
-        startThread("sync", () -> syncJournal(stateFile), () -> {});
-        stateThread = startThread("state", () -> keepState(stateFile, state), () -> {
+        startThread("sync", () -> syncJournal(stateFile.saver()), () -> {});
+        stateThread = startThread("state", () -> keepState(stateFile.saver(), state), () -> {
             try (stateFile) {
-                stateFile.saveLast(state);
+                stateFile.saver().saveLast(state);
             } catch (Throwable e) {
                 lastSaveFailure = e;
                 throw e;
             }
         });
         // It does nothing else, because writes would time out behind an fsync or a snapshot.
-        startThread("journal", () -> appendJournal(stateFile), () -> {});
+        startThread("journal", () -> appendJournal(stateFile.saver()), () -> {});
     }
 
     /** Returns why the save after {@link #stop} failed, or null. */
@@ -195,21 +195,21 @@ final class Workers {
         }
     }
 
-    private static void appendJournal(StateFile stateFile) {
-        while (stateFile.queue().awaitEntries()) {
-            stateFile.appendQueued();
+    private static void appendJournal(Saver saver) {
+        while (saver.queue().awaitEntries()) {
+            saver.appendQueued();
         }
     }
 
-    private void syncJournal(StateFile stateFile) throws InterruptedException {
+    private void syncJournal(Saver saver) throws InterruptedException {
         while (!ended.await(SYNC_PAUSE_MILLIS, TimeUnit.MILLISECONDS)) {
-            stateFile.syncBacklog();
+            saver.syncBacklog();
         }
     }
 
-    private void keepState(StateFile stateFile, Supplier<Snapshot> state) throws IOException, InterruptedException {
+    private void keepState(Saver saver, Supplier<Snapshot> state) throws IOException, InterruptedException {
         while (!ended.await(1, TimeUnit.SECONDS)) {
-            stateFile.saveIfDue(state);
+            saver.saveIfDue(state);
         }
     }
 }

@@ -48,7 +48,7 @@ class JournalTest {
         Files.writeString(folder.resolve("state.json"), EMPTY);
         file = new StateFile(folder, "");
         file.read(() -> true);
-        file.save(source);
+        file.saver().save(source);
     }
 
     @AfterEach
@@ -58,7 +58,7 @@ class JournalTest {
 
     private void write(String key, String value) throws Exception {
         enqueue(key, value);
-        file.appendQueued();
+        file.saver().appendQueued();
     }
 
     private static Entry entry(String key, String value) throws RefusedException {
@@ -68,7 +68,7 @@ class JournalTest {
     private void enqueue(String key, String value) throws RefusedException {
         Entry entry = entry(key, value);
         store.put(key, entry);
-        file.queue().add(List.of(entry));
+        file.saver().queue().add(List.of(entry));
     }
 
     private static String line(String key, String value, int timestamp) {
@@ -105,7 +105,7 @@ class JournalTest {
         assertEquals(line("é", "ü", 6), Files.readString(journal(8)));
         assertEquals(Map.of("é", "ü"), afterCrash());
 
-        file.save(source);
+        file.saver().save(source);
         assertEquals(List.of(), journals());
         assertTrue(Files.readString(folder.resolve("state.json")).contains("\"journal\":9,"));
     }
@@ -114,7 +114,7 @@ class JournalTest {
     void aRunningNodeNeitherDeletesNorReachesAJournalThatIsNotItsOwn() throws Exception {
         write("k", "first");
         Files.writeString(journal(10), line("k", "theirs", 9));
-        file.save(source);
+        file.saver().save(source);
         write("k", "second");
 
         assertEquals(line("k", "theirs", 9), Files.readString(journal(10)));
@@ -128,19 +128,19 @@ class JournalTest {
         for (int i = 0; i < count; i++) {
             write("k" + i, "x".repeat(500));
         }
-        file.saveIfDue(source);
+        file.saver().saveIfDue(source);
 
         write("k0", "small");
-        file.saveIfDue(source);
+        file.saver().saveIfDue(source);
         assertEquals(List.of(9L), journals());
-        assertTrue(file.queue().backlog.unsavedAge().isPositive());
-        file.syncBacklog();
-        assertTrue(file.queue().backlog.unsavedAge().isZero());
+        assertTrue(file.saver().queue().backlog.unsavedAge().isPositive());
+        file.saver().syncBacklog();
+        assertTrue(file.saver().queue().backlog.unsavedAge().isZero());
 
         for (int i = 0; i < count; i++) {
             write("k" + i, "y".repeat(500));
         }
-        file.saveIfDue(source);
+        file.saver().saveIfDue(source);
         assertEquals(List.of(), journals());
     }
 
@@ -149,7 +149,7 @@ class JournalTest {
         Path obstacle = Files.createDirectory(folder.resolve("state.json.new"));
         for (String value : List.of("1", "2", "3")) {
             write("k", value + "x".repeat(100));
-            assertThrows(IOException.class, () -> file.saveIfDue(source));
+            assertThrows(IOException.class, () -> file.saver().saveIfDue(source));
         }
         write("k", "last");
         assertEquals(List.of(8L, 9L), journals());
@@ -160,27 +160,27 @@ class JournalTest {
         Files.createFile(folder.resolve("lock"));
         write("k", "missed");
         Files.delete(obstacle);
-        file.saveIfDue(source);
+        file.saver().saveIfDue(source);
         assertEquals(Map.of("k", "missed"), afterCrash());
     }
 
     @Test
     void aSnapshotRepairsAnOverflowOfTheQueue() throws Exception {
         enqueue("k", "queued");
-        file.queue().add(Collections.nCopies(JournalQueue.MAX_QUEUED_ENTRIES, store.get("k")));
+        file.saver().queue().add(Collections.nCopies(JournalQueue.MAX_QUEUED_ENTRIES, store.get("k")));
         enqueue("k", "dropped");
-        assertFalse(file.isSaved());
-        file.syncBacklog();
-        assertTrue(file.queue().backlog.unsavedAge().isPositive());
+        assertFalse(file.saver().isSaved());
+        file.saver().syncBacklog();
+        assertTrue(file.saver().queue().backlog.unsavedAge().isPositive());
 
-        file.saveIfDue(source);
-        assertTrue(file.isSaved());
+        file.saver().saveIfDue(source);
+        assertTrue(file.saver().isSaved());
         assertEquals(Map.of("k", "dropped"), afterCrash());
     }
 
     @Test
     void anEntryThatIsStoredBetweenTheSwitchAndTheSnapshotIsNotUndoneByAnEarlierLine() throws Exception {
-        file.save(() -> {
+        file.saver().save(() -> {
             assertDoesNotThrow(() -> write("k", "appended"));
             assertDoesNotThrow(() -> enqueue("k", "queued"));
             return source.get();
@@ -196,11 +196,11 @@ class JournalTest {
         }
         Files.delete(folder.resolve("state.json"));
         Files.createDirectories(folder.resolve("state.json/obstacle"));
-        assertThrows(IOException.class, () -> file.saveIfDue(source));
+        assertThrows(IOException.class, () -> file.saver().saveIfDue(source));
 
-        file.saveIfDue(source);
-        assertEquals(1, file.queue().backlog.failedSaves());
-        assertThrows(IOException.class, () -> file.save(source), "a stop does not pause");
+        file.saver().saveIfDue(source);
+        assertEquals(1, file.saver().queue().backlog.failedSaves());
+        assertThrows(IOException.class, () -> file.saver().save(source), "a stop does not pause");
     }
 
     @ParameterizedTest
@@ -209,11 +209,11 @@ class JournalTest {
         for (int i = 0; i < 2_000; i++) {
             write("k" + i, "x".repeat(500));
         }
-        file.save(source);
+        file.saver().save(source);
         write("late", "1");
 
         Files.delete(folder.resolve(name));
-        file.saveIfDue(source);
+        file.saver().saveIfDue(source);
         assertTrue(Files.readString(folder.resolve("state.json")).contains("late"));
         assertTrue(Files.exists(folder.resolve("lock")));
     }
