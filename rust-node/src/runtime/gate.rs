@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use super::rate_limit::Interval;
 use super::socket::Outgoing;
 use crate::protocol::Machine;
-use crate::state::{Progress, Queue};
+use crate::state::{JournalQueue, Progress};
 
 /// A healthy disk never takes as long, and a stalled one must not hang the application.
 const WRITE_PATIENCE: Duration = Duration::from_secs(1);
@@ -54,7 +54,7 @@ impl<T> Held<T> {
 
 /// The task's end of the journal's queue. Dropping it ends the appending thread.
 pub(super) struct Gate {
-    queue: Arc<Queue>,
+    queue: Arc<JournalQueue>,
     directory: PathBuf,
     /// The progress that the queue showed last.
     progress: Progress,
@@ -64,7 +64,7 @@ pub(super) struct Gate {
 }
 
 impl Gate {
-    pub(super) fn new(queue: Arc<Queue>, directory: PathBuf) -> Self {
+    pub(super) fn new(queue: Arc<JournalQueue>, directory: PathBuf) -> Self {
         Self {
             queue,
             directory,

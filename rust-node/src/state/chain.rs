@@ -17,7 +17,7 @@ pub(super) struct Chain {
     /// The journal with which the node continues.
     pub(super) next: u64,
     /// Whether the next start would replay that journal even without another snapshot.
-    pub(super) is_linked: bool,
+    pub(super) is_chained: bool,
 }
 
 impl Chain {
@@ -26,21 +26,21 @@ impl Chain {
     pub(super) fn empty() -> Self {
         let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let next = u64::try_from(time.as_micros()).unwrap_or(0).max(1);
-        Self { numbers: Vec::new(), next, is_linked: false }
+        Self { numbers: Vec::new(), next, is_chained: false }
     }
 
     /// The journals from `first` on, up to the first that is missing.
     pub(super) fn starting_at(directory: &Path, first: u64) -> Result<Self, StateError> {
         let existing = numbers_in(directory)?;
         let numbers: Vec<_> = (first..).take_while(|number| existing.contains(number)).collect();
-        Ok(Self { next: first + numbers.len() as u64, numbers, is_linked: true })
+        Ok(Self { next: first + numbers.len() as u64, numbers, is_chained: true })
     }
 
     /// All journals, for a directory whose snapshot is damaged.
     pub(super) fn all(directory: &Path) -> Result<Self, StateError> {
         let numbers = numbers_in(directory)?;
         let next = numbers.last().map_or_else(|| Self::empty().next, |last| last + 1);
-        Ok(Self { numbers, next, is_linked: true })
+        Ok(Self { numbers, next, is_chained: true })
     }
 
     /// Applies the journals to the entries of a snapshot. The last line of a key wins, whatever its

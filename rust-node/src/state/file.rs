@@ -10,8 +10,8 @@ use mumbai_gossip_proto::internal::shell_advice;
 
 use super::chain::Chain;
 use super::error::StateError;
-use super::format::{self, Content, Fields, Skipped, VERSION};
 use super::journal::Journal;
+use super::json::{self, Content, Fields, Skipped, VERSION};
 use super::lock::{FILE_MODE, StateLock};
 use super::lookup::{free_name, read_text};
 use super::strays::{self, Stray};
@@ -221,7 +221,7 @@ impl StateFile {
             return Err(FailedWrite { why: StateError::InUse(self.directory.clone()), bytes: 0 });
         }
 
-        let encode = |file: &mut dyn Write| format::encode(&self.cluster, snapshot, sequel, file);
+        let encode = |file: &mut dyn Write| json::encode(&self.cluster, snapshot, sequel, file);
         self.replace(&self.path, encode)
     }
 

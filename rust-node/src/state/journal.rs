@@ -15,8 +15,8 @@ use std::time::Instant;
 use super::backlog::Backlog;
 use super::chain::{Chain, path_of};
 use super::error::StateError;
+use super::journal_queue::JournalQueue;
 use super::lock::{FILE_MODE, StateLock, is_at};
-use super::queue::Queue;
 use crate::atomic_file::{create_anew, sync_directory};
 use crate::wire::Entry;
 
@@ -25,7 +25,7 @@ use crate::wire::Entry;
 pub(crate) struct Journal {
     directory: PathBuf,
     lock: Arc<StateLock>,
-    queue: Arc<Queue>,
+    queue: Arc<JournalQueue>,
     /// This is held during file operations.
     current: Mutex<Current>,
     /// This is held while the unfinished file of a snapshot takes up space.
@@ -39,15 +39,15 @@ struct Current {
     file: Option<Arc<File>>,
     has_lines: bool,
     /// Whether the snapshot that began this journal has yet to be saved.
-    awaits_snapshot: bool,
+    may_reuse_journal: bool,
     /// The bytes appended since the last snapshot was taken.
-    bytes: u64,
+    growth: u64,
     /// Why the journal lacks an entry that was stored since then.
     failure: Option<Failure>,
     /// The journals that this node has replayed or written, and that no snapshot has replaced.
-    needed: Vec<u64>,
-    /// Whether the snapshot in the file and its journals lack an entry from before the last switch.
-    has_gap: bool,
+    own: Vec<u64>,
+    /// Whether the snapshot in the file and its journals hold every entry from before this journal.
+    is_chained: bool,
     /// The files with new lines, which can include earlier journals.
     unsynced: Vec<Arc<File>>,
     has_unsynced_name: bool,
@@ -65,8 +65,8 @@ impl Journal {
     pub(super) fn open(directory: &Path, lock: Arc<StateLock>, chain: &Chain) -> Self {
         let current = Mutex::new(Current {
             number: chain.next,
-            needed: chain.numbers.clone(),
-            has_gap: !chain.is_linked,
+            own: chain.numbers.clone(),
+            is_chained: chain.is_chained,
             ..Current::default()
         });
         Self {
@@ -82,7 +82,7 @@ impl Journal {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn queue(&self) -> Arc<Queue> {
+    pub(super) fn queue(&self) -> Arc<JournalQueue> {
         Arc::clone(&self.queue)
     }
 
@@ -124,7 +124,7 @@ impl Journal {
             lines.extend(["\n{", &entry.canonical(), "}"]);
         }
 
-        current.bytes += lines.len() as u64;
+        current.growth += lines.len() as u64;
         write_with_retry(&self.snapshot_space, lines.as_bytes(), |rest| self.write(current, rest))
     }
 
@@ -135,7 +135,7 @@ impl Journal {
             None => {
                 self.lock.keep().ok_or(io::ErrorKind::ResourceBusy)?;
                 let file = create_anew(&path_of(&self.directory, current.number), FILE_MODE)?;
-                current.needed.push(current.number);
+                current.own.push(current.number);
                 current.has_unsynced_name = true;
                 Arc::clone(current.file.insert(Arc::new(file)))
             }
@@ -160,7 +160,7 @@ impl Journal {
         self.sync();
 
         let current = self.current();
-        if !current.has_gap && current.failure.is_none() {
+        if current.is_chained && current.failure.is_none() {
             self.backlog().on_synced(began);
         }
     }
@@ -207,8 +207,8 @@ impl Journal {
     }
 
     /// The bytes appended since the last snapshot was taken.
-    pub(crate) fn bytes(&self) -> u64 {
-        self.current().bytes
+    pub(crate) fn growth(&self) -> u64 {
+        self.current().growth
     }
 
     /// Why the journal lacks an entry that was stored since the last snapshot was taken.
@@ -229,8 +229,8 @@ impl Journal {
 
         let current = self.current();
         let exists = |number: &u64| path_of(&self.directory, *number).is_file();
-        let has_all_lines = is_synced && !current.has_gap && current.failure.is_none();
-        has_all_lines && self.lock.keep() && current.needed.iter().all(exists)
+        let has_all_lines = is_synced && current.is_chained && current.failure.is_none();
+        has_all_lines && self.lock.keep() && current.own.iter().all(exists)
     }
 
     /// Chooses the journal that follows a snapshot, and returns its number. Take that snapshot
@@ -238,27 +238,27 @@ impl Journal {
     ///
     /// After a failed save, the journal stays, or a full disk would get a new file every second.
     /// Its older lines do no harm to the newer snapshot, unless a later line is missing.
-    pub(crate) fn switch(&self) -> u64 {
+    pub(crate) fn begin_snapshot(&self) -> u64 {
         let mut current = self.current();
         self.append_queued(&mut current);
-        let is_reusable = current.awaits_snapshot && current.failure.is_none();
+        let is_reusable = current.may_reuse_journal && current.failure.is_none();
         if current.has_lines && !is_reusable {
             current.number += 1;
             current.file = None;
             current.has_lines = false;
         }
 
-        current.awaits_snapshot = true;
-        current.bytes = 0;
-        current.has_gap |= current.failure.take().is_some();
+        current.may_reuse_journal = true;
+        current.growth = 0;
+        current.is_chained &= current.failure.take().is_none();
         current.number
     }
 
     /// Removes the journals that the saved snapshot has replaced.
     pub(crate) fn on_saved(&self, sequel: u64) {
         let mut current = self.current();
-        current.awaits_snapshot = false;
-        current.has_gap = false;
+        current.may_reuse_journal = false;
+        current.is_chained = true;
         drop(current);
 
         self.remove_files(|number| number != sequel);
@@ -267,8 +267,7 @@ impl Journal {
     /// Removes those of this node's own journals that are obsolete. A journal that cannot be removed
     /// only takes up space.
     pub(crate) fn remove_files(&self, is_obsolete: impl Fn(u64) -> bool) {
-        let obsolete: Vec<_> =
-            self.current().needed.extract_if(.., |it| is_obsolete(*it)).collect();
+        let obsolete: Vec<_> = self.current().own.extract_if(.., |it| is_obsolete(*it)).collect();
         for number in obsolete {
             if self.lock.keep() {
                 let _ = fs::remove_file(path_of(&self.directory, number));

@@ -13,11 +13,11 @@ mod backlog;
 mod chain;
 mod error;
 mod file;
-mod format;
 mod journal;
+mod journal_queue;
+mod json;
 mod lock;
 mod lookup;
-mod queue;
 mod saver;
 mod strays;
 
@@ -27,5 +27,5 @@ pub(crate) use file::StateFile;
 #[cfg(feature = "node-cli")]
 pub(crate) use file::inspect;
 pub(crate) use journal::Journal;
-pub(crate) use queue::{Progress, Queue};
+pub(crate) use journal_queue::{JournalQueue, Progress};
 pub(crate) use saver::{Save, Saver, Stage};

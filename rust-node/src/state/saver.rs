@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use super::error::StateError;
 use super::file::StateFile;
 use super::journal::Journal;
-use super::queue::Queue;
+use super::journal_queue::JournalQueue;
 use crate::protocol::{Machine, Snapshot};
 
 /// The bytes per millisecond that snapshots may cost beyond the journal's. A store of up to 100 kB
@@ -15,7 +15,7 @@ use crate::protocol::{Machine, Snapshot};
 ///
 /// This paces failed snapshots too, by the bytes that they wrote. Each of them fills a tight disk
 /// for a moment, in which an append would fail.
-const ALLOWANCE: u64 = 100;
+const SNAPSHOT_BYTES_PER_MILLI: u64 = 100;
 
 /// The state of a running node, on its way to the file.
 pub(crate) struct Save {
@@ -90,7 +90,7 @@ impl Saver {
         Arc::clone(&self.journal)
     }
 
-    pub(crate) fn queue(&self) -> Arc<Queue> {
+    pub(crate) fn queue(&self) -> Arc<JournalQueue> {
         self.journal.queue()
     }
 
@@ -125,7 +125,7 @@ impl Saver {
             return Instant::now() >= self.retry_at;
         };
 
-        let unearned = bytes.saturating_sub(self.journal.bytes());
+        let unearned = bytes.saturating_sub(self.journal.growth());
         time.elapsed() >= pause_for(unearned) && revision != stage.revision
     }
 
@@ -166,7 +166,7 @@ impl Saver {
     fn save(&mut self, take: impl FnOnce() -> Option<Save>) -> Result<(), StateError> {
         self.saved = None;
         let began = Instant::now();
-        let sequel = self.journal.switch();
+        let sequel = self.journal.begin_snapshot();
         let Some(Save { snapshot, stage }) = take() else { return Ok(()) };
         let time = Instant::now();
 
@@ -189,5 +189,5 @@ impl Saver {
 
 /// The time in which a node earns a snapshot of this size.
 fn pause_for(bytes: u64) -> Duration {
-    Duration::from_millis(bytes / ALLOWANCE)
+    Duration::from_millis(bytes / SNAPSHOT_BYTES_PER_MILLI)
 }

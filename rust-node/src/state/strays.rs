@@ -72,7 +72,7 @@ pub(super) fn clear_away(directory: &Path, strays: Vec<Stray>) -> Vec<Stray> {
 pub(super) fn avoid(chain: &mut Chain, strays: &[Stray]) {
     if let Some(last) = strays.last().filter(|last| last.number >= chain.next) {
         chain.next = last.number + 2;
-        chain.is_linked = false;
+        chain.is_chained = false;
     }
 }
 

@@ -33,7 +33,7 @@ final class Journal implements Closeable {
 
     private final Path directory;
     private final JournalFiles files;
-    private final DirectoryLock lock;
+    private final StateLock lock;
     private final JournalQueue queue;
     /** Keeps the batches in order. It is not this object's monitor, because a wait for that counts as appending. */
     private final Object appending = new Object();
@@ -53,16 +53,16 @@ final class Journal implements Closeable {
     /** The length of the open file. */
     private long length;
     /** The bytes that were appended since {@link #beginSnapshot}. */
-    private long bytes;
+    private long growth;
     /** Why the journal has a gap, or null. */
-    private Throwable gap;
+    private Throwable failure;
 
     /** Whether the snapshot's journals lead to the current journal, and had no gap when that journal began. */
     private volatile boolean isChained;
 
     private boolean isClosed;
 
-    Journal(Path directory, DirectoryLock lock, JournalQueue queue) {
+    Journal(Path directory, StateLock lock, JournalQueue queue) {
         this.directory = directory;
         this.files = new JournalFiles(directory);
         this.lock = lock;
@@ -95,8 +95,8 @@ final class Journal implements Closeable {
         return number;
     }
 
-    synchronized long bytes() {
-        return bytes;
+    synchronized long growth() {
+        return growth;
     }
 
     /** Appends the queued entries with one write, after which they survive a crash of the process. */
@@ -122,7 +122,7 @@ final class Journal implements Closeable {
         }
 
         try {
-            if (lock.isReplaced()) {
+            if (lock.isLost()) {
                 throw new IOException("another node may be using the directory");
             }
             if (out == null) {
@@ -132,7 +132,7 @@ final class Journal implements Closeable {
 
             byte[] lines = JournalFiles.lines(batch.entries()).getBytes(StandardCharsets.UTF_8);
             write(lines);
-            bytes += lines.length;
+            growth += lines.length;
             unsynced.add(files.path(number));
             if (batch.hasOverflowed()) {
                 throw new IOException("the disk is too slow");
@@ -140,7 +140,7 @@ final class Journal implements Closeable {
         } catch (IOException | RuntimeException | OutOfMemoryError e) {
             // The file's length is unknown now.
             closeFile();
-            gap = e;
+            failure = e;
         }
     }
 
@@ -193,46 +193,46 @@ final class Journal implements Closeable {
         try (FileChannel channel = FileChannel.open(file, StandardOpenOption.WRITE, LinkOption.NOFOLLOW_LINKS)) {
             channel.force(/* metaData= */ false);
         } catch (NoSuchFileException _) {
-            // A snapshot has replaced this journal, or else findGap() notices its removal.
+            // A snapshot has replaced this journal, or else findFailure() notices its removal.
         } catch (IOException e) {
             synchronized (this) {
-                gap = e;
+                failure = e;
             }
         }
     }
 
-    /** Like {@link #findGap}, but does not look for removed files. */
-    synchronized boolean hasGap() {
-        return gap != null;
+    /** Like {@link #findFailure}, but does not look for removed files. */
+    synchronized boolean hasFailed() {
+        return failure != null;
     }
 
     /** Returns why the journal has a gap, or null if it has none. */
-    synchronized Throwable findGap() {
+    synchronized Throwable findFailure() {
         boolean isAnyRemoved = own.removeIf(journal -> Files.notExists(files.path(journal)));
         if (isAnyRemoved) {
             closeFile();
-            gap = new IOException("the file was removed");
+            failure = new IOException("the file was removed");
         }
-        return gap;
+        return failure;
     }
 
     /**
      * Moves on to the journal that follows a snapshot, which must be taken afterward. Replaying lines from
      * before that snapshot does no harm if none is missing.
      *
-     * @param isRetry whether the last snapshot has failed. Its journal then serves again, so that journals do not pile
+     * @param mayReuse whether the last snapshot has failed. Its journal then serves again, so that journals do not pile
      *     up, unless a gap would make an older line win against the new snapshot
      */
-    synchronized void beginSnapshot(boolean isRetry) throws IOException {
-        boolean hadGap = findGap() != null;
-        boolean isReused = isRetry && !hadGap;
+    synchronized void beginSnapshot(boolean mayReuse) throws IOException {
+        boolean hadGap = findFailure() != null;
+        boolean isReused = mayReuse && !hadGap;
         boolean needsNext = own.contains(number) && hasLines(number) && !isReused;
         skipStraysFrom(needsNext ? number + 1 : number);
         isChained &= !hadGap;
 
         closeFile();
-        bytes = 0;
-        gap = null;
+        growth = 0;
+        failure = null;
     }
 
     /** Moves past any journal that is not this node's own, if a replay would reach it from the current journal. */
@@ -265,7 +265,7 @@ final class Journal implements Closeable {
     void onSaved() throws IOException {
         isChained = true;
         for (long replaced : ownNumbers()) {
-            if (replaced != number() && !lock.isReplaced()) {
+            if (replaced != number() && !lock.isLost()) {
                 own.remove(replaced);
                 delete(replaced);
             }

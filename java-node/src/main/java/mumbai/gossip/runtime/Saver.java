@@ -34,16 +34,16 @@ final class Saver {
     private final Path path;
     private final Path directory;
     private final String cluster;
-    private final DirectoryLock lock;
+    private final StateLock lock;
     private final Journal journal;
     private final JournalQueue queue;
 
     /** When the lock file was last touched, by {@link System#nanoTime}. */
     private long touched = System.nanoTime() - TOUCH_INTERVAL_NANOS;
     /** The snapshot in the file, or null if the next snapshot is due at once. */
-    private Written written;
+    private Saved saved;
     /** Whether the last attempt at a snapshot has failed, so that its journal can serve the next. */
-    private boolean hasFailed;
+    private boolean mayReuseJournal;
     /** No snapshot is due before this {@link System#nanoTime}, because a failed one fills a tight disk for a moment. */
     private long retryAt = System.nanoTime();
     /** When the next warning about a slow disk may be logged, by {@link System#nanoTime}. */
@@ -55,14 +55,14 @@ final class Saver {
     private volatile boolean wasLoaded;
 
     /** A snapshot that was saved, with the number that it names, its size in bytes and its {@link System#nanoTime}. */
-    private record Written(Snapshot snapshot, long journal, long size, long time) {}
+    private record Saved(Snapshot snapshot, long journal, long size, long time) {}
 
     @FunctionalInterface
     private interface Content {
         void writeTo(Writer out) throws IOException;
     }
 
-    Saver(Path path, String cluster, DirectoryLock lock, Journal journal, JournalQueue queue) {
+    Saver(Path path, String cluster, StateLock lock, Journal journal, JournalQueue queue) {
         this.path = path;
         this.directory = path.toAbsolutePath().getParent();
         this.cluster = cluster;
@@ -121,7 +121,7 @@ final class Saver {
         long began = System.nanoTime();
         journal.appendQueued();
         journal.sync();
-        if (!journal.hasGap() && (journal.isChained() || awaitsSync())) {
+        if (!journal.hasFailed() && (journal.isChained() || awaitsSync())) {
             queue.backlog.onSynced(began);
         }
     }
@@ -132,10 +132,10 @@ final class Saver {
      * @throws IOException when this fails; the last snapshot and its journals remain
      */
     synchronized void save(Supplier<Snapshot> source) throws IOException {
-        written = null;
+        saved = null;
         touched = System.nanoTime() - TOUCH_INTERVAL_NANOS;
         retryAt = System.nanoTime();
-        hasFailed = false;
+        mayReuseJournal = false;
         saveIfDue(source);
     }
 
@@ -144,7 +144,7 @@ final class Saver {
         try {
             save(source);
         } catch (IOException e) {
-            if (!isSaved()) {
+            if (!isComplete()) {
                 throw e;
             }
             LOGGER.log(System.Logger.Level.WARNING, e.getMessage() + "; the journal has the latest changes");
@@ -152,19 +152,19 @@ final class Saver {
     }
 
     /** Appends and syncs the queued entries, and returns whether the next start would find every entry so far. */
-    synchronized boolean isSaved() {
+    synchronized boolean isComplete() {
         journal.appendQueued();
         journal.sync();
         try {
-            return isComplete();
+            return isIntact();
         } catch (IOException _) {
             // The caller takes a snapshot instead, or reports why that has failed.
             return false;
         }
     }
 
-    private boolean isComplete() throws IOException {
-        return journal.isChained() && journal.findGap() == null && FileStatus.exists(path) && !lock.isReplaced();
+    private boolean isIntact() throws IOException {
+        return journal.isChained() && journal.findFailure() == null && FileStatus.exists(path) && !lock.isLost();
     }
 
     /**
@@ -187,7 +187,7 @@ final class Saver {
                 snapshot(source);
             }
         } catch (IOException e) {
-            written = null;
+            saved = null;
             queue.backlog.onFailedSave();
             throw new IOException("cannot write " + path + ": " + describe(e), e);
         } finally {
@@ -201,7 +201,7 @@ final class Saver {
     private void checkDirectory() throws IOException {
         if (lock.reclaim() || !FileStatus.exists(path)) {
             journal.setChained(false);
-            hasFailed = false;
+            mayReuseJournal = false;
         }
 
         // A node that stops before it is loaded has still missed the deletions of its downtime.
@@ -214,26 +214,26 @@ final class Saver {
     /** While the file is damaged, only the journal saves anything. */
     private void requireJournal() throws IOException {
         journal.sync();
-        Throwable gap = journal.findGap();
-        if (gap != null) {
-            throw new IOException("it is damaged, and its journal has failed: " + describe(gap), gap);
+        Throwable failure = journal.findFailure();
+        if (failure != null) {
+            throw new IOException("it is damaged, and its journal has failed: " + describe(failure), failure);
         }
     }
 
     private boolean isDue() throws IOException {
-        if (written == null || !isComplete()) {
+        if (saved == null || !isIntact()) {
             return System.nanoTime() - retryAt >= 0;
         }
-        long millis = TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - written.time());
-        return journal.bytes() + SNAPSHOT_BYTES_PER_MILLI * millis >= written.size();
+        long millis = TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - saved.time());
+        return journal.growth() + SNAPSHOT_BYTES_PER_MILLI * millis >= saved.size();
     }
 
     private void snapshot(Supplier<Snapshot> source) throws IOException {
         long began = System.nanoTime();
-        Written previous = written;
-        written = null;
-        journal.beginSnapshot(/* isRetry= */ hasFailed);
-        hasFailed = true;
+        Saved previous = saved;
+        saved = null;
+        journal.beginSnapshot(mayReuseJournal);
+        mayReuseJournal = true;
 
         Snapshot snapshot = source.get();
         long number = journal.number();
@@ -241,12 +241,12 @@ final class Saver {
                 && previous != null
                 && previous.journal() == number
                 && previous.snapshot().equals(snapshot);
-        written = isUnchanged ? previous : write(snapshot, number);
-        hasFailed = false;
+        saved = isUnchanged ? previous : write(snapshot, number);
+        mayReuseJournal = false;
         queue.backlog.onSnapshot(began);
     }
 
-    private Written write(Snapshot snapshot, long number) throws IOException {
+    private Saved write(Snapshot snapshot, long number) throws IOException {
         // If the journal lost its end, its earlier lines would undo a part of this snapshot.
         journal.appendQueued();
         journal.sync();
@@ -255,7 +255,7 @@ final class Saver {
         }
 
         journal.onSaved();
-        return new Written(snapshot, number, Files.size(path), System.nanoTime());
+        return new Saved(snapshot, number, Files.size(path), System.nanoTime());
     }
 
     /** The message of a {@link FileSystemException} can be just a path, so its type is needed too. */

@@ -169,12 +169,12 @@ class JournalTest {
         enqueue("k", "queued");
         file.saver().queue().add(Collections.nCopies(JournalQueue.MAX_QUEUED_ENTRIES, store.get("k")));
         enqueue("k", "dropped");
-        assertFalse(file.saver().isSaved());
+        assertFalse(file.saver().isComplete());
         file.saver().syncBacklog();
         assertTrue(file.saver().queue().backlog.unsavedAge().isPositive());
 
         file.saver().saveIfDue(source);
-        assertTrue(file.saver().isSaved());
+        assertTrue(file.saver().isComplete());
         assertEquals(Map.of("k", "dropped"), afterCrash());
     }
 
@@ -227,7 +227,7 @@ class JournalTest {
         file.close();
         JournalQueue queue = new JournalQueue();
 
-        try (DirectoryLock lock = new DirectoryLock(folder, () -> false);
+        try (StateLock lock = new StateLock(folder, () -> false);
                 Journal journal = new Journal(folder, lock, queue)) {
             journal.continueAt(8);
             try (var _ = new RandomAccessFile(pipe.toFile(), "rw")) {

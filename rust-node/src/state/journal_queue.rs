@@ -17,7 +17,7 @@ use crate::wire::Entry;
 const MAX_QUEUED_ENTRIES: usize = 65_536;
 
 #[derive(Debug, Default)]
-pub(crate) struct Queue {
+pub(crate) struct JournalQueue {
     state: Mutex<State>,
     /// Wakes the appending thread.
     filled: Condvar,
@@ -55,7 +55,7 @@ pub(crate) struct Progress {
 }
 
 /// The side of the task.
-impl Queue {
+impl JournalQueue {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -101,7 +101,7 @@ impl Queue {
 }
 
 /// The side of the journal.
-impl Queue {
+impl JournalQueue {
     /// Blocks until there are entries. Returns false once the queue is closed.
     pub(super) fn wait_for_entries(&self) -> bool {
         let mut state = self.lock();
@@ -145,7 +145,7 @@ mod tests {
         let entry = Entry::read_text(r#""k""#, r#"{"sourceNode":"a","timestamp":1}"#).unwrap();
         let entry = Arc::new(entry);
         let entries = |count| vec![Arc::clone(&entry); count];
-        let queue = Queue::default();
+        let queue = JournalQueue::default();
         let drain = || {
             let mut outcome = None;
             queue.drain(|batch| outcome = Some((batch.entries.len(), batch.has_overflowed)));

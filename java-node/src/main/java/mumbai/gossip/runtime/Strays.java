@@ -15,7 +15,7 @@ import mumbai.gossip.wire.Entry;
  * The journals that a start has not replayed, as after a rollback, a restored backup or a failed first snapshot. One
  * that may hold the only copy of a write is <em>set aside</em> under a name that no node replays or deletes.
  */
-final class StrayJournals {
+final class Strays {
     private static final String SET_ASIDE = "set-aside-";
     private static final System.Logger LOGGER = BackgroundLogger.awaited(StateFile.class);
 
@@ -26,7 +26,7 @@ final class StrayJournals {
     private final List<Long> obsolete = new ArrayList<>();
 
     /** Compares the journals other than {@code replayed} with the restored state, which may be null. */
-    StrayJournals(JournalFiles files, Collection<Long> replayed, Snapshot restored) throws IOException {
+    Strays(JournalFiles files, Collection<Long> replayed, Snapshot restored) throws IOException {
         this.files = files;
         for (long number : files.numbers()) {
             if (replayed.contains(number)) {
@@ -62,7 +62,7 @@ final class StrayJournals {
 
     /** Renames the journals that may hold the only copy of a write. One that cannot be renamed stays in place. */
     void setAside() {
-        precious.removeIf(StrayJournals::rename);
+        precious.removeIf(Strays::rename);
     }
 
     private static boolean rename(Path journal) {

@@ -18,10 +18,10 @@ import java.util.function.BooleanSupplier;
  * The file {@code lock} in a state directory. An {@code fcntl} lock on it keeps out the nodes of
  * all languages, and its modification time tells the next run how long the node was down.
  */
-final class DirectoryLock implements Closeable {
+final class StateLock implements Closeable {
     static final String LOCK_FILE = "lock";
 
-    private static final System.Logger LOGGER = new BackgroundLogger(DirectoryLock.class);
+    private static final System.Logger LOGGER = new BackgroundLogger(StateLock.class);
     /** The directories that this process has locked. Opening and closing a lock file again would release its lock. */
     private static final Set<Path> IN_USE = ConcurrentHashMap.newKeySet();
     /** Files that another class loader has locked. They stay open for the same reason. */
@@ -45,7 +45,7 @@ final class DirectoryLock implements Closeable {
      * @param isOptional tells whether the node may run although it cannot write the lock file
      * @throws IOException when this fails or another node uses the directory; the message names it
      */
-    DirectoryLock(Path directory, BooleanSupplier isOptional) throws IOException {
+    StateLock(Path directory, BooleanSupplier isOptional) throws IOException {
         this.directory = directory;
         this.realDirectory = directory.toRealPath();
         this.file = directory.resolve(LOCK_FILE);
@@ -95,7 +95,7 @@ final class DirectoryLock implements Closeable {
     }
 
     /** Returns whether another lock file has replaced this node's, so that another node may be using the directory. */
-    boolean isReplaced() throws IOException {
+    boolean isLost() throws IOException {
         Object current = identifyFile();
         return current != null && !current.equals(lockedFile);
     }
