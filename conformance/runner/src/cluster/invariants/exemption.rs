@@ -39,7 +39,7 @@ pub enum Exemption {
     /// A peer that starts together with the writer has never seen the writer's lease, and makes the
     /// writer delete its earlier registrations (chapter 18, "Announcing a lease"). Applies if the
     /// writer has deleted the registration, and a peer was starting or syncing at the same time as
-    /// the writer.
+    /// the writer, or did not show the registration when the writer restarted.
     RestartedWithPeer,
     /// All seeds have exited for good or moved, and a node may know no other address. Nodes that
     /// list each other must still agree.

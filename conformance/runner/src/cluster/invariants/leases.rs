@@ -67,14 +67,34 @@ impl InvariantChecker<'_> {
     }
 
     /// Notes the watched writers that are starting at the same time as a peer, when `node` starts.
-    pub(super) fn note_concurrent_starts(&mut self, cluster: &Cluster<'_>, node: usize) {
+    ///
+    /// A peer that has synced only with another restarted node has not heard of the lease either, so
+    /// it counts as starting until it shows the registration.
+    pub(super) fn note_concurrent_starts(
+        &mut self,
+        cluster: &mut Cluster<'_>,
+        node: usize,
+    ) -> Result<(), CaseError> {
+        let running = cluster.running();
         let is_syncing = |other: &usize| !cluster.nodes()[*other].is_synchronized;
-        let syncing: Vec<usize> = cluster.running().into_iter().filter(is_syncing).collect();
+        let syncing: Vec<usize> = running.iter().copied().filter(is_syncing).collect();
+
         for watch in &mut self.lease_watches {
             let writer = watch.writer.node;
-            watch.has_started_with_peer |=
-                if node == writer { !syncing.is_empty() } else { syncing.contains(&writer) };
+            if node != writer {
+                watch.has_started_with_peer |= syncing.contains(&writer);
+                continue;
+            }
+
+            watch.has_started_with_peer |= !syncing.is_empty();
+            for peer in running.iter().copied() {
+                let is_paused = cluster.nodes()[peer].is_paused();
+                if !is_paused && cluster.get(peer, &watch.key)?.is_null() {
+                    watch.has_started_with_peer = true;
+                }
+            }
         }
+        Ok(())
     }
 
     /// Checks all watched registrations, or `only` the watch of this observer and key. A watch

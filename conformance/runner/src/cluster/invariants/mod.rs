@@ -306,7 +306,7 @@ impl<'s> InvariantChecker<'s> {
         cluster: &mut Cluster<'_>,
         node: usize,
     ) -> Result<(), CaseError> {
-        self.note_concurrent_starts(cluster, node);
+        self.note_concurrent_starts(cluster, node)?;
         self.history.note_restart(node);
         self.take_baseline(cluster, node)
     }
