@@ -63,7 +63,8 @@ impl Keyring {
     pub fn from_file(path: impl AsRef<Path>) -> Result<Self, KeyFileError> {
         let path = path.as_ref();
         let mut keyring = parse(path, &read(path)?)?;
-        if path.is_file() {
+        let unreadable = |why| KeyFileError::Read { path: path.to_owned(), why };
+        if path.metadata().map_err(unreadable)?.is_file() {
             keyring.file = Some(path::absolute(path).unwrap_or_else(|_| path.to_owned()));
         }
         Ok(keyring)
