@@ -109,6 +109,12 @@ impl Addresses {
         NodeKey { address, host }
     }
 
+    /// Returns whether two addresses are known to belong to different nodes.
+    pub(super) fn are_different_nodes(&self, one: SocketAddr, other: SocketAddr) -> bool {
+        let [one, other] = [one, other].map(|address| self.node_at(address).address);
+        one != other && self.named.contains_key(&one) && self.named.contains_key(&other)
+    }
+
     /// Returns whether a node sends from this address, although no node names it.
     pub(super) fn is_translated(&self, address: SocketAddr) -> bool {
         self.owners.contains_key(&address) && !self.named.contains_key(&address)

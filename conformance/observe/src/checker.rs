@@ -152,8 +152,10 @@ impl<'a> CaptureChecker<'a> {
             }
             // A capture can have a datagram from both sides of NAT. The reader has merged such copies
             // only if they share an IP identification, which IPv6 lacks and a proxy replaces.
+            let is_translated =
+                [earlier.to, route.to].into_iter().any(|to| self.addresses.is_translated(to));
             earlier.to == route.to
-                || [earlier.to, route.to].into_iter().any(|to| self.addresses.is_translated(to))
+                || (is_translated && !self.addresses.are_different_nodes(earlier.to, route.to))
         };
 
         let routes = self.seen.entry(fingerprint(&captured.payload)).or_default();

@@ -597,6 +597,18 @@ fn a_node_behind_nat_is_known_by_the_address_that_it_names() {
 }
 
 #[test]
+fn one_broadcast_to_a_node_behind_nat_and_to_another_node_is_two_datagrams() {
+    const IN_CONTAINER: u16 = 100;
+
+    let mut messages = behind_a_published_port(&[Side::Container]);
+    let before = observed(&messages).nodes[1].datagrams;
+    for to in [IN_CONTAINER, 3] {
+        messages.push(sent(31_000, 2, to, "GOSSIP", json!({})));
+    }
+    assert_eq!(observed(&messages).nodes[1].datagrams, before + 2);
+}
+
+#[test]
 fn a_capture_can_be_compressed() {
     let packets = [whole(0, packet(1, node(1), node(2), b"text"))];
     let file = pcap(DataLink::IPV4, &packets);
