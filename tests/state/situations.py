@@ -340,6 +340,9 @@ ROWS = {
         warnings=(r"is damaged; renamed it to \S+invalid\.2 and recovering from peers: .*line 2",),
     ),
     # Errors that must not pass for missing files
+    "the directory cannot be looked up": Row(
+        files={"state.json": snapshot()}, fault="stat *state", may_refuse=True, entries=SAVED
+    ),
     "the snapshot cannot be looked up": Row(
         files=JOURNALED,
         fault="stat */state.json",

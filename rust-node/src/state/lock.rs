@@ -205,7 +205,14 @@ pub(crate) fn create_directories(directory: &Path) -> io::Result<()> {
     let mut builder = DirBuilder::new();
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, DIRECTORY_MODE);
-    builder.recursive(true).create(directory)
+    match builder.recursive(true).create(directory) {
+        // `create` takes a directory that it cannot look up for a file, so let that error through.
+        Err(why) if why.kind() == io::ErrorKind::AlreadyExists => {
+            directory.symlink_metadata()?;
+            Err(why)
+        }
+        result => result,
+    }
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ import java.nio.file.Path;
 import java.nio.file.attribute.BasicFileAttributes;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.stream.Stream;
 
 /** Looks files up. {@link Files#exists} and its relatives would take every I/O error for a missing file. */
 public final class FileStatus {
@@ -41,8 +42,9 @@ public final class FileStatus {
         try {
             return !isRegularFile(path);
         } catch (IOException _) {
-            // The caller reports the error of its read.
-            return false;
+            // Unless a file is in the way, the caller reports the error of its read.
+            return Stream.iterate(path.getParent(), Objects::nonNull, Path::getParent)
+                    .anyMatch(Files::isRegularFile);
         }
     }
 }
