@@ -205,14 +205,19 @@ pub(crate) fn create_directories(directory: &Path) -> io::Result<()> {
     let mut builder = DirBuilder::new();
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, DIRECTORY_MODE);
-    match builder.recursive(true).create(directory) {
-        // `create` takes a directory that it cannot look up for a file, so let that error through.
-        Err(why) if why.kind() == io::ErrorKind::AlreadyExists => {
-            directory.symlink_metadata()?;
-            Err(why)
-        }
-        result => result,
+    // A trailing slash would make a look-up follow a link, or fail for a file.
+    let directory = directory.components().as_path();
+    let result = builder.recursive(true).create(directory);
+
+    // `create` takes a directory that it cannot look up for a file, so let that error through.
+    let is_taken = result.as_ref().is_err_and(|why| why.kind() == io::ErrorKind::AlreadyExists);
+    if is_taken
+        && let Err(why) = directory.symlink_metadata()
+        && why.kind() != io::ErrorKind::NotFound
+    {
+        return Err(why);
     }
+    result
 }
 
 #[cfg(test)]
