@@ -37,6 +37,7 @@ class Row:
     statuses: tuple[int, ...] = (0,)
     # Whether the node may instead fail to start, report the I/O error, and leave all files as they are.
     may_refuse: bool = False
+    refusal_statuses: tuple[int, ...] = (FAILURE,)
     # The values that the next start restores. None if it would restore nothing by itself.
     entries: Mapping[str, object] | None = None
     # The files that remain, besides the lock, the snapshot and its journals.
@@ -373,6 +374,8 @@ ROWS = {
         flags=("--key-file=keys",),
         fault="stat *keys",
         may_refuse=True,
+        # The Rust node counts every unreadable key file as a wrong setting.
+        refusal_statuses=(FAILURE, WRONG_SETTINGS),
     ),
     # Saving
     "a kill loses no write that the node has made or confirmed": Row(

@@ -108,7 +108,7 @@ def test_a_node_handles_its_state_directory(
         print(node.log())
 
     if row.may_refuse and not has_started:
-        assert status == 1
+        assert status in row.refusal_statuses
         assert "Input/output error" in node.log()
         assert all(has_file(directory / name, file) for name, file in row.files.items())
         return
