@@ -212,7 +212,7 @@ impl Drop for Cluster<'_> {
 }
 
 /// All nodes are each other's seeds, except for a Java node that joins through `addNode`. Each node
-/// is its own seed too, because a program may read on it before any other node has started.
+/// is its own seed too, as the manual recommends.
 fn seed_ports(node: Language, ports: &BTreeMap<Language, Ports>, joining: Joining) -> Vec<u16> {
     let uses_seeds = |node| node != Language::Java || joining == Joining::Seeds;
     let is_seed = |peer| peer == node || (uses_seeds(peer) && uses_seeds(node));

@@ -7,7 +7,7 @@ use conformance_runner::oracle::json_equal;
 use serde_json::{Map, Value, json};
 
 use super::application::{Applications, Call, Language, Outcome};
-use super::cluster::{Cluster, GOSSIP_INTERVAL_MS};
+use super::cluster::{Cluster, FAILURE_TIMEOUT_MS, GOSSIP_INTERVAL_MS};
 use super::failure::{Failure, Rule};
 use super::model::{Content, Model, Visibility, Write};
 use super::pace::Pace;
@@ -27,6 +27,7 @@ pub fn play(program: &Program, applications: &Applications, pace: Pace) -> Resul
         pace,
         cluster: Cluster::new(program, applications, pace)?,
         phases: nodes.iter().map(|node| (*node, Phase::New)).collect(),
+        loading: BTreeSet::new(),
         model: Model::default(),
         step: 0,
     };
@@ -81,6 +82,8 @@ struct Player<'a> {
     pace: Pace,
     cluster: Cluster<'a>,
     phases: BTreeMap<Language, Phase>,
+    /// The nodes that have not been seen ready since their last start, so that a read can wait or fail.
+    loading: BTreeSet<Language>,
     model: Model,
     /// The model's clock, which orders the writes.
     step: usize,
@@ -127,17 +130,38 @@ impl Player<'_> {
         matches!(self.phases[&node], Phase::Joining | Phase::Rejoining | Phase::Ready)
     }
 
+    /// Gives a running node this many milliseconds to load, and returns whether a node can be read.
+    fn can_read(&mut self, node: Language, patience: u64) -> Result<bool, Failure> {
+        if self.is_running(node) && self.loading.contains(&node) {
+            let call = Call::AwaitLoad { timeout_ms: self.pace.scale(patience) };
+            let is_loaded: bool = self.applications.ask(node, &call)?;
+            if is_loaded {
+                self.loading.remove(&node);
+            }
+        }
+        Ok(!self.loading.contains(&node))
+    }
+
     // Writes
 
     fn write(&mut self, node: Language, key: String, content: Content) -> Result<(), Failure> {
         let write = self.describe(node, key, content);
-        // A read that misses would wait for the load, and no write would ever come before that.
-        let needs_before = write.content == Content::Deletion || !self.is_running(node);
-        let before = if needs_before { self.values(node, &write.key)? } else { Map::new() };
+        let is_deletion = write.content == Content::Deletion;
+        // A deletion needs the store, so it outwaits the founding of a cluster. Other writes do not
+        // wait, or none would ever come before the load.
+        let patience = if is_deletion { 2 * FAILURE_TIMEOUT_MS } else { 0 };
+        let can_read = self.can_read(node, patience)?;
+        if is_deletion && !can_read {
+            return Ok(());
+        }
+
+        let needs_before = is_deletion || !self.is_running(node);
+        let before =
+            if can_read && needs_before { self.values(node, &write.key)? } else { Map::new() };
         let outcome = self.applications.call(node, &call_for(&write))?;
 
         let is_accepted = self.is_accepted(&write, &outcome)?;
-        if is_accepted || needs_before {
+        if can_read && (is_accepted || needs_before) {
             let after = self.values(node, &write.key)?;
             self.check_effect(&write, is_accepted, before, &after)?;
         }
@@ -348,6 +372,7 @@ impl Player<'_> {
         }
 
         self.cluster.start(node)?;
+        self.loading.insert(node);
         let is_first = self.phases[&node] == Phase::New;
         self.phases.insert(node, if is_first { Phase::Joining } else { Phase::Rejoining });
         self.model.start(node, self.step);
@@ -375,8 +400,12 @@ impl Player<'_> {
             Ending::Kill => Call::Kill,
         };
         let was_rejoining = self.phases[&node] == Phase::Rejoining;
+        let can_read = self.can_read(node, 0)?;
         self.applications.ask::<()>(node, &call)?;
         self.note_end(node, leased);
+        if !can_read {
+            return Ok(());
+        }
 
         self.pace.eventually(|| match self.read(node)? {
             Some(reading) if was_rejoining => reading.check_rejoining_watchers(node),
@@ -428,6 +457,7 @@ impl Player<'_> {
         for phase in self.phases.values_mut() {
             *phase = Phase::Ready;
         }
+        self.loading.clear();
         self.model.settle(self.step, &nodes, &shown);
         self.advance(1);
         Ok(())

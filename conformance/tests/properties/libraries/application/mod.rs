@@ -50,6 +50,10 @@ pub enum Call {
         timeout_ms: u64,
     },
     Kill,
+    /// Returns whether the running node is ready in time.
+    AwaitLoad {
+        timeout_ms: u64,
+    },
     /// Returns whether peers have confirmed the node's writes.
     Flush {
         timeout_ms: u64,

@@ -119,6 +119,9 @@ class Application:
             if loss.has_save_failed:
                 raise
 
+    def await_load(self, timeout_ms: int) -> bool:
+        return self.node.wait_until_loaded(timeout_ms / 1000)
+
     def flush(self, timeout_ms: int) -> bool:
         try:
             self.node.flush(timeout_ms / 1000)
@@ -150,7 +153,7 @@ class Application:
         return True
 
     def get(self, key: str) -> Json | None:
-        found = self.event_loop.run_until_complete(self.entries_at_once(key)).get(key)
+        found = self.node.entries(key).get(key)
         return None if found is None else entry(found)
 
     def convert(self, key: str, written: Json | None) -> Json:
@@ -176,13 +179,11 @@ class Application:
     def follow_keys(self, prefix: str) -> None:
         changes = self.node.watch_keys(prefix)
         updates = self.node.watch_entries(prefix)
-        first = values(self.event_loop.run_until_complete(self.entries_at_once(prefix)))
+        # The status does not wait for the load, which may need a peer that starts later.
+        shown = self.node.get_cluster_status()["local_state"]
+        first = {key: found["value"] for key, found in shown.items() if key.startswith(prefix)}
         self.key_watchers.append(self.follow(changes, watcher("watch_keys", prefix, first)))
         self.key_watchers.append(self.follow(updates, watcher("watch_entries", prefix, first, has_before=False)))
-
-    async def entries_at_once(self, prefix: str) -> dict[str, EntryStatus]:
-        """On an event loop, a read does not wait for the load, which may need a peer that starts later."""
-        return self.node.entries(prefix)
 
     def follow(self, subscription: Subscription[Any], view: Json) -> Json:
         subscription.call(lambda event: record(view, event))

@@ -12,6 +12,7 @@ use mumbai_gossip::{Config, Node, NodeError, StartError, State, Subscription};
 use serde_json::{Map, Value, json};
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use super::{Call, Outcome, Settings};
 use crate::libraries::native::AsRust;
@@ -167,6 +168,7 @@ impl Run {
         let prefix = prefix.to_owned();
         self.tasks.spawn(async move {
             // A stopped node has nothing to watch, and the next start subscribes again.
+            let Ok(()) = node.loaded().await else { return };
             let Ok(first) = node.entries(&prefix).await else { return };
             view.lock().unwrap().values = View::getter("", "", first).values;
             record(view, changes, |event| change(event.key, event.before, event.after)).await;
@@ -183,6 +185,10 @@ impl Run {
         match call.clone() {
             Call::Stop { timeout_ms } => {
                 let _is_confirmed = node.stop_confirmed(Duration::from_millis(timeout_ms)).await;
+            }
+            Call::AwaitLoad { timeout_ms } => {
+                let _ = timeout(Duration::from_millis(timeout_ms), node.loaded()).await;
+                return Ok(json!(node.is_loaded().await?));
             }
             Call::Flush { timeout_ms } => {
                 return Ok(json!(node.flush(Duration::from_millis(timeout_ms)).await.is_ok()));
