@@ -20,6 +20,7 @@ mod hints;
 mod packet;
 mod pcapng;
 pub mod report;
+mod rounds;
 mod statistics;
 mod summary;
 pub mod writer;

@@ -6,7 +6,8 @@ use std::net::SocketAddr;
 use super::addresses::{Addresses, named_in};
 use super::capture::Capture;
 use super::content::{Content, content};
-use crate::oracle::{Message, MessageKind};
+use super::rounds::RoundFinder;
+use crate::oracle::Message;
 use crate::spec::parameters;
 
 /// The number of gaps between GOSSIPs that an estimate of the interval needs.
@@ -64,11 +65,13 @@ impl CaptureSummary {
         let mut sources = HashSet::new();
         let mut addresses = Addresses::default();
         let mut rounds_by_node: BTreeMap<SocketAddr, Rounds> = BTreeMap::new();
+        let mut round_finder = RoundFinder::default();
         for datagram in &capture.datagrams {
             let content = content(datagram, |_| false);
             if let Content::Message(message) = &content {
                 addresses.add(datagram, message);
-                if message.kind == MessageKind::GossipProbe {
+                let is_round = round_finder.add(datagram, message);
+                if is_round {
                     let rounds = rounds_by_node.entry(named_in(message, datagram)).or_default();
                     rounds.add(datagram.to, message);
                 }

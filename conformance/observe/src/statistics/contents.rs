@@ -66,7 +66,7 @@ impl Contents {
             self.check_updated(message, rules);
         }
 
-        if message.is_round() && room > 0 {
+        if message.is_round && room > 0 {
             self.check_heartbeats(message, interval, rules);
         }
         for (member, age) in message.heartbeats.into_iter().flatten() {
@@ -76,7 +76,7 @@ impl Contents {
 
         // A node with keys sends entries in a separate message.
         let has_entries =
-            message.is_round() || (message.kind.is_pong() && message.heartbeats.is_some());
+            message.is_round || (message.kind.is_pong() && message.heartbeats.is_some());
         if has_entries && !message.datagram.is_sealed {
             self.check_entries(message, interval, room, rules);
         }
@@ -165,7 +165,7 @@ impl Contents {
             let has_one =
                 due.any(|(key, _)| message.entries.is_some_and(|all| all.contains_key(*key)));
 
-            let (name, requirement) = match (message.is_round(), is_old) {
+            let (name, requirement) = match (message.is_round, is_old) {
                 (true, false) => ("entries", "MGP1-DIS-002"),
                 (true, true) => ("older entries", "MGP1-DIS-002"),
                 (false, _) => ("entries in answers", "MGP1-LIV-002"),

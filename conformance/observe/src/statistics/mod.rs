@@ -24,6 +24,7 @@ use serde_json::{Map, Value};
 use super::ObservedViolation;
 use super::capture::CapturedDatagram;
 use crate::oracle::Message;
+use crate::rounds::RoundFinder;
 use crate::verdict::{MessageKind, Violation};
 use answers::Requests;
 use broadcasts::Broadcasts;
@@ -36,6 +37,8 @@ use sync::SyncHistory;
 struct ObservedMessage<'a> {
     datagram: &'a CapturedDatagram,
     kind: MessageKind,
+    /// Whether this is the GOSSIP that a node sends in each round (MGP1-DIS-001).
+    is_round: bool,
     sender: &'a str,
     updated: u64,
     timestamp: u64,
@@ -49,13 +52,14 @@ struct ObservedMessage<'a> {
 }
 
 impl<'a> ObservedMessage<'a> {
-    fn new(datagram: &'a CapturedDatagram, message: &'a Message) -> Self {
+    fn new(datagram: &'a CapturedDatagram, message: &'a Message, rounds: &mut RoundFinder) -> Self {
         let data = &message["data"];
         let text = |value: &'a Value| value.as_str().unwrap_or_default();
         let number = |name: &str| message[name].as_u64().unwrap_or_default();
         Self {
             datagram,
             kind: message.kind,
+            is_round: rounds.add(datagram, message),
             sender: text(&message["senderId"]),
             updated: number("updated"),
             timestamp: number("timestamp"),
@@ -77,11 +81,6 @@ impl<'a> ObservedMessage<'a> {
         actual: impl Into<String>,
     ) -> ObservedViolation {
         ObservedViolation::new(self.datagram, Violation::new(requirement, expected, actual))
-    }
-
-    /// Whether this is the GOSSIP that a node sends in each round (MGP1-DIS-001).
-    fn is_round(&self) -> bool {
-        self.kind == MessageKind::GossipProbe
     }
 }
 
@@ -121,6 +120,7 @@ pub(super) struct Statistics {
     settings: Settings,
     nodes: BTreeMap<SocketAddr, NodeHistory>,
     requests: Requests,
+    rounds: RoundFinder,
     /// Nodes that send invalid datagrams. Any such datagram may have been an answer.
     unreadable: HashSet<SocketAddr>,
     /// Nodes whose answer to a PING had heartbeats or entries. One such answer proves a violation.
@@ -141,7 +141,7 @@ impl Statistics {
 
     /// Notes a message, whose datagram has the addresses that its two nodes name.
     pub(super) fn record_message(&mut self, datagram: &CapturedDatagram, message: &Message) {
-        let message = &ObservedMessage::new(datagram, message);
+        let message = &ObservedMessage::new(datagram, message, &mut self.rounds);
         let node = self.nodes.entry(message.datagram.from).or_default();
         if node.updated != message.updated {
             node.on_new_updated(message);

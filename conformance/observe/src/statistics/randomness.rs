@@ -48,7 +48,7 @@ impl Randomness {
         if message.kind.is_probe() {
             self.targets.insert(message.datagram.to);
         }
-        if message.is_round() {
+        if message.is_round {
             self.first.get_or_insert_with(|| message.failure("MGP1-DIS-001", "", ""));
             self.rounds.push(Round { timestamp: message.timestamp, target: message.datagram.to });
         }

@@ -609,6 +609,26 @@ fn one_broadcast_to_a_node_behind_nat_and_to_another_node_is_two_datagrams() {
 }
 
 #[test]
+fn a_node_that_lacks_the_store_may_probe_its_seed_at_a_fixed_pace() {
+    let mut random = Stream::new(1, "ids");
+    let mut messages = Vec::new();
+    for at in (0..60_000).step_by(500) {
+        for (prober, target, kind) in [(2, 1, "PING"), (1, 2, "GOSSIP")] {
+            let id = format!("{:016x}", random.bits());
+            messages.push(sent(at, prober, target, kind, json!({"pingId": id})));
+            messages.push(sent(at, target, prober, "PONG", json!({"pingId": id})));
+        }
+    }
+    let fixed_pace = ("p1 127.0.0.1:1".to_owned(), "MGP1-DIS-001");
+    assert!(broken(&messages).contains(&fixed_pace));
+
+    for Sent { message, .. } in messages.iter_mut().filter(|sent| sent.message["type"] == "PONG") {
+        message["loading"] = json!(node(2));
+    }
+    assert!(!broken(&messages).contains(&fixed_pace));
+}
+
+#[test]
 fn a_capture_can_be_compressed() {
     let packets = [whole(0, packet(1, node(1), node(2), b"text"))];
     let file = pcap(DataLink::IPV4, &packets);
