@@ -14,7 +14,7 @@ pub(super) fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     }
 }
 
-/// Reads a file of the state directory. `None` if there is no file.
+/// Reads a file of the state directory, or returns `None` if the file does not exist.
 pub(super) fn read_text(path: &Path) -> Result<Option<Vec<u8>>, StateError> {
     if_present(fs::read(path)).map_err(|why| StateError::unreadable(path, why))
 }
