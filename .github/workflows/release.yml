@@ -29,12 +29,12 @@ jobs:
       matrix:
         include:
           # With zig, the programs need only glibc 2.17: all distributions since 2014.
-          - { os: ubuntu-24.04, target: x86_64-unknown-linux-gnu, options: --zig --compatibility manylinux2014 }
-          - { os: ubuntu-24.04-arm, target: aarch64-unknown-linux-gnu, options: --zig --compatibility manylinux2014 }
-          - { os: ubuntu-24.04, target: x86_64-unknown-linux-musl, options: --zig --compatibility musllinux_1_2 }
-          - { os: ubuntu-24.04-arm, target: aarch64-unknown-linux-musl, options: --zig --compatibility musllinux_1_2 }
-          - { os: macos-15, target: aarch64-apple-darwin }
-          - { os: macos-15-intel, target: x86_64-apple-darwin }
+          - { os: ubuntu-26.04, target: x86_64-unknown-linux-gnu, options: --zig --compatibility manylinux2014 }
+          - { os: ubuntu-26.04-arm, target: aarch64-unknown-linux-gnu, options: --zig --compatibility manylinux2014 }
+          - { os: ubuntu-26.04, target: x86_64-unknown-linux-musl, options: --zig --compatibility musllinux_1_2 }
+          - { os: ubuntu-26.04-arm, target: aarch64-unknown-linux-musl, options: --zig --compatibility musllinux_1_2 }
+          - { os: macos-26, target: aarch64-apple-darwin }
+          - { os: macos-26-intel, target: x86_64-apple-darwin }
           - { os: windows-2025, target: x86_64-pc-windows-msvc }
     runs-on: ${{ matrix.os }}
     timeout-minutes: 60
@@ -74,7 +74,7 @@ jobs:
           path: dist/*
 
   nodes:
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-26.04
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -122,7 +122,7 @@ jobs:
   publish:
     if: startsWith(github.ref, 'refs/tags/')
     needs: [suite, nodes, compatibility]
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-26.04
     environment: pypi
     permissions:
       contents: write
