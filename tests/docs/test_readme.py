@@ -1,4 +1,4 @@
-"""The README's verdict, failure and counts are what the suite prints, and quoted examples match their sources."""
+"""The manual's verdict, failure and count are what the suite prints, and quoted examples match their sources."""
 
 import json
 import os
@@ -10,7 +10,7 @@ import pytest
 
 from support import ROOT, SUITE, built, run
 from support.releases import CHECKOUT
-from support.samples import DUPLICATE_NAMES, is_shown, write_broken_node
+from support.samples import is_shown, write_broken_node
 
 README = (ROOT / "README.md").read_text()
 
@@ -30,36 +30,25 @@ def test_the_run_of_the_rust_node_prints_the_verdict():
     assert is_shown(shown, printed), printed
 
 
-def without_times(text):
-    """The steps of a timeline over UDP happen a few milliseconds late."""
-    return re.sub(r"\d+ ms", "N ms", text)
-
-
 @pytest.mark.binaries
-@pytest.mark.parametrize(
-    ("page", "fault"), [("README.md", "does not answer a DEAD member"), ("docs/results.md", DUPLICATE_NAMES)]
-)
-def test_a_broken_node_prints_the_failure_that_the_page_shows(tmp_path, page, fault):
-    write_broken_node(tmp_path, fault)
+def test_a_broken_node_prints_the_failure_that_the_page_shows(tmp_path):
+    write_broken_node(tmp_path)
     node = tmp_path / "my-node"
     node.write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m mumbai_gossip run "$@"\n')
     node.chmod(0o755)
-    [(shown, case)] = re.findall(r"```text\n(FAIL my-node (\S+).*?)```", (ROOT / page).read_text(), re.DOTALL)
+    page = (ROOT / "docs/results.md").read_text()
+    [(shown, case)] = re.findall(r"```text\n(FAIL my-node (\S+).*?)```", page, re.DOTALL)
 
     command = ["./my-node", "--id", "{id}", "--port", "{port}", "--seed", "{seed}"]
     printed = suite("run", "--case", case, "--", *command, status=1, cwd=tmp_path)
 
-    assert is_shown(without_times(shown), without_times(printed)), printed
+    assert is_shown(shown, printed), printed
 
 
 @pytest.mark.binaries
-def test_the_counts_are_those_of_the_list():
-    listed = re.findall(r"^(MGP1-\S+) +(\w+)", suite("list"), re.MULTILINE)
-    # The list has a timeline twice if it also runs over UDP.
-    cases = len({case.removesuffix("/over-udp") for case, _ in listed})
-    over_udp = sum(kind == "wire" for _, kind in listed)
+def test_the_count_is_that_of_the_list():
+    cases = len(re.findall(r"^MGP1-", suite("list"), re.MULTILINE))
     assert f"about {round(cases, -2):,} test cases" in " ".join(README.split())
-    assert f"about {round(over_udp, -2):,} of those cases can run without an adapter" in " ".join(README.split())
 
 
 def test_the_datagram_is_in_the_worked_example() -> None:
