@@ -58,8 +58,9 @@ def matches(shown, printed):
 
 def start_node(command, shown):
     node = start(command)
-    first_line = node.stdout.readline()
-    assert matches(shown or "mumbai-gossip … listening on …", first_line), f"{command} printed {first_line!r}"
+    shown = shown or "mumbai-gossip … listening on …"
+    printed = "".join(node.stdout.readline() for _ in shown.splitlines())
+    assert matches(shown, printed), f"{command} printed {printed!r}"
     return node
 
 
