@@ -49,7 +49,7 @@ class WithoutTheLibrary(unittest.TestCase):
         code = "import sys; sys.modules['cryptography'] = None; from mumbai_gossip.cli import main; sys.exit(main())"
         for arguments in (["keygen"], ["run", "--id", "a", "--key-file", "/none"]):
             got = run(*arguments, command=[sys.executable, "-c", code])
-            assert_usage_error(self, got, "pip install 'cryptography>=42'")
+            assert_usage_error(self, got, "pip install 'cryptography>=51'")
 
     def test_every_name_in_every_module_can_be_read(self) -> None:
         # Tools such as freezegun read all names of all loaded modules, which runs their lazy imports.
