@@ -16,11 +16,13 @@ import java.util.Queue;
 import mumbai.gossip.runtime.Inbox.Priority;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** Runs in virtual time. Examining a datagram takes 1 ms, and handling it takes 100 ms. */
 class InboxTest implements Inbox.Triage {
     private static final long SECOND = 1_000_000_000;
+    private static final long MILLISECOND = SECOND / 1_000;
     private static final byte[] PROBE = "{\"data\":{\"pingId\":\"1\"}}".getBytes(UTF_8);
     private static final byte[] ENTRIES = "{\"data\":{\"localData\":{}}}".getBytes(UTF_8);
     private static final byte[] LEAVE = "{\"type\":\"MEMBERSHIP\"}".getBytes(UTF_8);
@@ -37,7 +39,7 @@ class InboxTest implements Inbox.Triage {
 
     @Override
     public Priority priority(Datagram datagram) {
-        now += SECOND / 1_000;
+        now += MILLISECOND;
         return assertDoesNotThrow(() -> Priority.of(datagram.payload(), verifiedRun, /* isLoaded= */ false));
     }
 
@@ -91,6 +93,34 @@ class InboxTest implements Inbox.Triage {
         now += 11 * SECOND;
         assertNull(inbox.take());
         assertTrue(inbox.isEmpty());
+    }
+
+    @ParameterizedTest(name = "{0}")
+    @CsvSource({
+        "the shortest batch, 6, 0, 6, 10",
+        "half of the time, 40, 20, 40, 60",
+        "the longest batch, 150, 0, 150, 100",
+        // Once the search has used up its time, each turn examines only one more datagram.
+        "the longest search, 1000, 0, 250, 100"
+    })
+    void aBatchHandlesDatagramsForAsLongAsReadingAndSortingTook(
+            String label, int count, long readingMillis, long sortingMillis, long handlingMillis) throws IOException {
+        add("busy", ENTRIES, count);
+        now += 2 * SECOND;
+
+        long began = now;
+        inbox.fill(() -> {
+            now += readingMillis * MILLISECOND;
+            return null;
+        });
+        long handledMillis = 0;
+        while (!inbox.isBatchOver() && inbox.take() != null) {
+            now += 2 * MILLISECOND;
+            handledMillis += 2;
+        }
+
+        assertEquals(handlingMillis, handledMillis, label);
+        assertEquals(readingMillis + sortingMillis + handlingMillis, (now - began) / MILLISECOND, label);
     }
 
     @Test
