@@ -97,9 +97,13 @@ impl Addresses {
     /// Returns the node for which a message is meant.
     pub(super) fn receiver(&self, datagram: &CapturedDatagram, message: &Message) -> NodeKey {
         // A small PONG goes to the source of its probe (MGP1-NET-003).
-        let answered = message["data"]["pingId"].as_str().filter(|_| message.kind.is_pong());
-        let prober = answered.and_then(|id| self.probers.get(id));
-        self.node_at(prober.copied().unwrap_or(datagram.to))
+        if message.kind.is_pong()
+            && let Some(id) = message["data"]["pingId"].as_str()
+            && let Some(prober) = self.probers.get(id)
+        {
+            return self.node_at(*prober);
+        }
+        self.node_at(datagram.to)
     }
 
     /// Returns the node that names this address, or else the node that sends from it.

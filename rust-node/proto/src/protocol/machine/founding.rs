@@ -106,7 +106,7 @@ impl Machine {
         }
 
         let next = |step: &SocketAddr| {
-            self.members.awaited_by(*step).filter(|_| self.members.is_live(*step))
+            if self.members.is_live(*step) { self.members.awaited_by(*step) } else { None }
         };
         // The chain may end in a circle without this node.
         let longest_chain = self.members.live().len() + 1;
