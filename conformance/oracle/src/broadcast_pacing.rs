@@ -1,19 +1,27 @@
 //! Checks the interval between a node's broadcasts (MGP1-DIS-004).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use crate::Message;
 use crate::verdict::Violation;
 
+/// This many broadcast datagrams from a member let a node broadcast early.
+pub(crate) const ECHOES: usize = 12;
+
 /// When a node received its entries, and when it last broadcast. Times are in milliseconds.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct BroadcastPacing {
     /// The node's `broadcastInterval`.
     interval: u64,
     /// When the node's last broadcast began.
     last_broadcast: u64,
     arrivals: BTreeMap<EntryVersion, Arrivals>,
+    /// How many broadcast datagrams the node has received.
+    echoes: usize,
+    /// When the node broadcast early. Several peers can report the same broadcast.
+    early: BTreeSet<u64>,
 }
 
 /// When the node received an entry.
@@ -32,11 +40,12 @@ struct EntryVersion {
 
 impl BroadcastPacing {
     pub(super) fn new(interval: u64) -> Self {
-        Self { interval, last_broadcast: 0, arrivals: BTreeMap::new() }
+        Self { interval, ..Self::default() }
     }
 
     /// Notes when the entries of a received message arrived.
-    pub(super) fn note_arrivals(&mut self, message: &Value, wall: u64) {
+    pub(super) fn note_arrivals(&mut self, message: &Message, wall: u64) {
+        self.echoes += usize::from(message.kind.is_broadcast());
         for entry in entries(message) {
             self.arrivals.entry(entry).or_insert(Arrivals { first: wall, last: wall }).last = wall;
         }
@@ -61,6 +70,12 @@ impl BroadcastPacing {
         self.last_broadcast = at;
         // The clocks of a node can differ by a millisecond.
         if pause + 1 >= self.interval {
+            return Ok(());
+        }
+
+        // Nobody sees when the node reads a datagram, so every datagram counts, but only once.
+        if self.early.contains(&at) || self.early.len() < self.echoes / ECHOES {
+            self.early.insert(at);
             return Ok(());
         }
         let expected = format!("{} ms between two broadcasts", self.interval);

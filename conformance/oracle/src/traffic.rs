@@ -100,10 +100,11 @@ impl TrafficChecker {
         Self { application: Some(application), ..self }
     }
 
-    /// Allows for a node that is running already, and for a network that duplicates datagrams.
+    /// Allows for a node that is running already, and for a network that duplicates datagrams. The
+    /// node's other members can let it broadcast early, so its pauses are not checked.
     #[must_use]
     pub fn for_running_node(self) -> Self {
-        Self { duplicates: Some(Duplicates::default()), ..self }
+        Self { duplicates: Some(Duplicates::default()), broadcast_pacing: None, ..self }
     }
 
     /// Notes the answer to the PING with which the suite waited for the node's start.
@@ -179,7 +180,7 @@ impl TrafficChecker {
     }
 
     /// Notes which entries a received message has, and when they first arrived.
-    fn note_contents(&mut self, message: &Value, wall: u64) {
+    fn note_contents(&mut self, message: &Message, wall: u64) {
         if let Some(application) = &mut self.application {
             application.received(message);
         }
@@ -683,6 +684,32 @@ mod tests {
 
         receive(&mut checker, MEMBER, &message("PONG", MEMBER, data));
         assert_eq!(send(&mut checker, MEMBER, &message("GOSSIP", NODE, json!({}))), None);
+    }
+
+    #[test]
+    fn each_twelve_received_broadcast_datagrams_excuse_one_early_broadcast() {
+        for (received, excused) in [(11, 0), (12, 1), (23, 1), (24, 2)] {
+            let mut checker = node_with_a_member().with_broadcast_interval(10);
+            for _ in 4..received {
+                receive(&mut checker, MEMBER, &message("GOSSIP", MEMBER, json!({})));
+            }
+            let data = |at: u64| {
+                let entry = json!({"sourceNode": "n", "timestamp": 1, "value": 1});
+                json!({"localData": {at.to_string(): entry}})
+            };
+            let times = [100, 102, 104, 106];
+            for at in times {
+                let broadcast = message("GOSSIP", MEMBER, data(at)).to_string();
+                checker.received(address(MEMBER), broadcast.as_bytes(), at);
+            }
+
+            let violation = times.into_iter().enumerate().find_map(|(index, at)| {
+                let relay = message("GOSSIP", NODE, data(at)).to_string();
+                let result = checker.sent(address(MEMBER), relay.as_bytes(), at, None);
+                Some((index, result.err()?.requirement.as_str()))
+            });
+            assert_eq!(violation, Some((1 + excused, "MGP1-DIS-004")), "{received} datagrams");
+        }
     }
 
     #[test]

@@ -93,6 +93,7 @@ limits! {
     // Counts.
     CANDIDATES = Limit::at(32), "at most 32 at a time";
     NEIGHBORS = Limit::at(4), "the two members before and the two after itself";
+    ECHOES = Limit::at(12), "it has received twelve GOSSIPs";
     ENTRIES_PER_LIMIT = Limit::at(2), "more than twice `maxEntries` entries";
     WRITES_PER_ROUND = Limit::at(10), "in two rounds if there are more than ten writes";
     REPEATED_WRITES = Limit::at(1_000), "broadcast its last 1,000 writes again";

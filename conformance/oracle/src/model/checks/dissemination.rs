@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::leases;
 use crate::MessageKind;
+use crate::broadcast_pacing::ECHOES;
 use crate::model::duty::Duty;
 use crate::model::few::Few;
 use crate::model::finding::{Check, Checked, Name};
 use crate::model::freedoms::{
-    ANY_SELECTION, COLLECT_ENTRIES, LATE_STATE, OLD_VERSIONS, OMIT_EXPIRED, RANDOM_NEIGHBORS,
-    RECENT_AGAIN, REPLY_FIRST, ROOM_FOR_ENTRIES, SPREAD_BROADCAST,
+    ANY_SELECTION, COLLECT_ENTRIES, EARLY_BROADCAST, LATE_STATE, OLD_VERSIONS, OMIT_EXPIRED,
+    RANDOM_NEIGHBORS, RECENT_AGAIN, REPLY_FIRST, ROOM_FOR_ENTRIES, SPREAD_BROADCAST,
 };
 use crate::model::ledger::{Ledger, require};
 use crate::model::observation::{Message, Status};
@@ -241,9 +242,11 @@ pub fn broadcast(ledger: &Ledger, node: &Node, broadcast: &Broadcast<'_>) -> Che
     if let Some(last) = node.gossip.last_broadcast() {
         let pause = node.now() - last;
         let interval = node.config().broadcast_interval;
-        require!(ledger, "DIS-004/early" => pause >= interval,
+        let is_busy = EARLY_BROADCAST.allows(node.gossip.most_echoes() >= ECHOES);
+        require!(ledger, "DIS-004/early" => pause >= interval || is_busy,
             expected "{interval} ms between two broadcasts", got "{pause} ms",
-            because "`broadcastInterval` is {interval} ms");
+            because "`broadcastInterval` is {interval} ms, and no member has sent {ECHOES} broadcast \
+                datagrams meanwhile");
     }
 
     for (entry, targets) in broadcast.values() {

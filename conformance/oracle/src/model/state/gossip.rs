@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::handled::Handled;
 use super::me::Me;
 use crate::model::duty::Duty;
 use crate::model::freedoms::{OLD_VERSIONS, OMIT_EXPIRED};
@@ -13,6 +14,8 @@ pub struct Gossip {
     recent: BTreeMap<String, Recent>,
     queue: BTreeMap<String, Queued>,
     last_broadcast: Option<Time>,
+    /// How many broadcast datagrams each member has sent since then.
+    echoes: BTreeMap<String, usize>,
 }
 
 /// The last new entry of a key. Only [`Gossip`] changes it.
@@ -42,6 +45,21 @@ impl Gossip {
 
     pub fn last_broadcast(&self) -> Option<Time> {
         self.last_broadcast
+    }
+
+    /// The most broadcast datagrams that one member has sent since the node's last broadcast.
+    pub fn most_echoes(&self) -> usize {
+        self.echoes.values().copied().max().unwrap_or(0)
+    }
+
+    /// Notes the input of a step, if it is a member's broadcast.
+    pub fn note_echo(&mut self, handled: &Handled) {
+        if let Some(received) = handled.received()
+            && received.is_verified()
+            && received.message.kind.is_broadcast()
+        {
+            *self.echoes.entry(received.message.address.clone()).or_default() += 1;
+        }
     }
 
     pub fn is_queued(&self, key: &str) -> bool {
@@ -102,6 +120,7 @@ impl Gossip {
         held: &Entries,
     ) {
         self.last_broadcast = Some(me.now());
+        self.echoes.clear();
         for entry in entries {
             let Some(queued) = self.queue.get_mut(&*entry.key) else { continue };
             let is_last = held.get(&*entry.key) == Some(entry);

@@ -106,6 +106,7 @@ fn receive(
         None => node.ignore(&message, source),
     }
     node.handled = Handled::Accepted(Box::new(Received { message, from: from.to_owned(), sent }));
+    node.gossip.note_echo(&node.handled);
     Ok(())
 }
 

@@ -4,7 +4,7 @@ use crate::MessageKind;
 use crate::model::checks::dissemination::{self, Broadcast};
 use crate::model::checks::{envelope, errors, members, networks, sync};
 use crate::model::finding::Checked;
-use crate::model::freedoms::EMPTY_PROBE;
+use crate::model::freedoms::{EMPTY_PROBE, TIMERS_FIRST};
 use crate::model::ledger::Ledger;
 use crate::model::observation::{Response, Sent};
 use crate::model::state::node::Node;
@@ -78,6 +78,8 @@ fn broadcast(node: &mut Node, ledger: &Ledger, sent: &[Sent]) -> Checked {
     dissemination::broadcast(ledger, node, &broadcast)?;
     let entries = broadcast.values().map(|(entry, _)| *entry);
     node.gossip.note_broadcast(&node.me, entries, node.store.entries());
+    // The broadcast may have come before this step's input, which then counts for the next one.
+    node.gossip.note_echo(TIMERS_FIRST.allows(&node.handled));
     dissemination::queue_after(ledger, node, &broadcast, &first.message)
 }
 

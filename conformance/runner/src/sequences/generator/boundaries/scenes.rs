@@ -30,7 +30,7 @@ const LONG_INTERVAL: Time = 100_000;
 type Scene = fn(Time) -> Sequence;
 
 /// Each scene with a check that has to apply in it.
-pub(super) const SCENES: [(&str, Scene); 28] = [
+pub(super) const SCENES: [(&str, Scene); 29] = [
     ("LIV-011/early", |offset| silence(SUSPECT_TIMEOUT + offset)),
     ("LIV-011/early", |offset| silence(FAILURE_TIMEOUT + offset)),
     ("LIV-011/early", verification),
@@ -44,6 +44,7 @@ pub(super) const SCENES: [(&str, Scene); 28] = [
     ("LIV-023/reports", clock_differences),
     ("DIS-003/targets", ring),
     ("DIS-004/early", second_broadcast),
+    ("DIS-004/early", busy_member),
     ("DIS-006/rate", second_probe),
     ("LIV-002/recent", recent_entry),
     ("STO-007/skips", dated_entries),
@@ -291,6 +292,18 @@ fn second_broadcast(offset: Time) -> Sequence {
         .then([set("a")])
         .tick_after(SPAN + offset)
         .then([set("b"), Action::Wait { ms: 2 }])
+}
+
+/// During the pause after a broadcast, a member sends about enough datagrams to end that pause.
+fn busy_member(offset: Time) -> Sequence {
+    let write =
+        |number: usize| entry(&number.to_string(), EntryKind::Value, "p0", (0, Moment::Now));
+    let datagrams =
+        (0..count(limits::ECHOES.most, offset)).map(|number| gossip(vec![write(number)]));
+    joined(json!({"broadcastInterval": SPAN}), 1)
+        .then([set("a"), Action::Wait { ms: 2 }])
+        .then(datagrams.map(Action::Send))
+        .tick_after(SPAN)
 }
 
 /// After about half a `gossipInterval`, a probed address sends again, and so does another port of
