@@ -41,16 +41,28 @@ fn a_burst_keeps_the_least_pace_beside_a_slow_or_crashed_neighbor(lineup: Lineup
     }
 }
 
-#[scenario]
-fn a_broadcast_grows_only_as_far_as_a_socket_buffer_can_hold_it(lineup: Lineup) {
-    // The adapters' buffers have no room for more of these packets than the least pace sends.
+/// Node 0 has begun a burst in packets so large that the adapters' buffers have no room for more of
+/// them than the least pace sends.
+fn bursting_with_a_small_window(lineup: Lineup) -> Network {
     let large_packets = encrypted().and(without_exchanges()).with("maxPacketSize", 16_384);
     let mut net = lineup.cluster_with(3, large_packets);
     net.latency = 1..=1;
-    net.write(0, "k", 3_000, 500);
+    net.write(0, "k", lineup.in_rust(15_000, 3_000), 500);
     // Without that limit, the broadcasts would have begun to grow by now.
     net.run(40);
+    net
+}
 
-    let sent = broadcasts(&mut net, 20);
-    assert!((LEAST_PACE / 5..LEAST_PACE / 5 + 4).contains(&sent), "{sent} datagrams");
+#[scenario]
+fn a_broadcast_grows_only_as_far_as_a_socket_buffer_can_hold_it(lineup: Lineup) {
+    let mut net = bursting_with_a_small_window(lineup);
+    let largest = (0..20).map(|_| broadcasts(&mut net, 1)).max().unwrap();
+    assert!((LEAST_PACE / 10..LEAST_PACE / 10 + 4).contains(&largest), "{largest} datagrams");
+}
+
+#[scenario(rust)]
+fn echoes_end_the_pause_after_a_broadcast(lineup: Lineup) {
+    let mut net = bursting_with_a_small_window(lineup);
+    let sent = broadcasts(&mut net, 100);
+    assert!(sent > 3 * LEAST_PACE / 2, "{sent} datagrams");
 }
