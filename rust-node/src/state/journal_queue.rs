@@ -6,7 +6,8 @@
 
 use std::mem;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::thread;
+use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
@@ -15,6 +16,8 @@ use crate::wire::Entry;
 
 /// As many as a full store has by default. Beyond that, a snapshot is cheaper than the queue.
 const MAX_QUEUED_ENTRIES: usize = 65_536;
+/// Waking a thread on another core takes about this long, so shorter waits do not sleep.
+const BRIEF: Duration = Duration::from_micros(50);
 
 #[derive(Debug, Default)]
 pub(crate) struct JournalQueue {
@@ -32,6 +35,8 @@ struct State {
     progress: Progress,
     /// Whether the appending thread sleeps. Waking it costs a system call even if it does not.
     is_asleep: bool,
+    /// Whether its last wait was so short that writes seem to come back to back.
+    is_in_demand: bool,
     is_closed: bool,
 }
 
@@ -58,6 +63,23 @@ pub(crate) struct Progress {
 impl JournalQueue {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Lets other threads run until a condition holds, but only for a [`BRIEF`] time. Without the
+    /// yield, the awaited thread could not run on a single core.
+    fn linger(&self, is_over: impl Fn(&State) -> bool) {
+        let begin = Instant::now();
+        while !is_over(&self.lock()) && begin.elapsed() < BRIEF {
+            thread::yield_now();
+        }
+    }
+
+    /// Waits briefly for the queued entries, if the appending thread is awake and is not held up.
+    pub(crate) fn linger_for_append(&self) {
+        self.linger(|State { progress, is_asleep, .. }| {
+            let is_slow = progress.busy_since.is_some_and(|time| time.elapsed() >= BRIEF);
+            progress.handled == progress.added || *is_asleep || is_slow
+        });
     }
 
     /// Adds entries, unless the queue is full. They can stay there until [`wake`](Self::wake).
@@ -104,12 +126,17 @@ impl JournalQueue {
 impl JournalQueue {
     /// Blocks until there are entries. Returns false once the queue is closed.
     pub(super) fn wait_for_entries(&self) -> bool {
+        let begin = Instant::now();
+        self.linger(|state| !state.is_in_demand || !state.batch.entries.is_empty());
+
         let mut state = self.lock();
         while state.batch.entries.is_empty() && !state.is_closed {
             state.is_asleep = true;
             state = self.filled.wait(state).unwrap_or_else(PoisonError::into_inner);
         }
         state.is_asleep = false;
+        // A wait that has slept includes the time for waking up.
+        state.is_in_demand = begin.elapsed() < 2 * BRIEF;
 
         // The append counts from now, because a thread that the disk has stalled may hold the file.
         state.progress.busy_since.get_or_insert_with(Instant::now);
