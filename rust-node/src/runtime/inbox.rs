@@ -12,14 +12,13 @@ use std::time::{Duration, Instant};
 
 use mumbai_gossip_proto::internal::{mentions_ping_id, mentions_run, mentions_sync};
 
+use super::batch::Batch;
 use super::socket::Datagram;
 
 /// The wait after which the node is behind. Ordinary bursts take less, and keep their order.
 const BEHIND: Duration = Duration::from_secs(1);
 /// The wait after which a datagram is dropped.
 const EXPIRY: Duration = Duration::from_secs(10);
-/// How long one search for a probe or an answer may hold up timers and entries.
-const SEARCH: Duration = Duration::from_millis(200);
 /// In bytes. It exceeds the socket's buffer, so that any burst that fits there also fits here.
 const CAPACITY: usize = 4 << 20;
 /// The bytes to read from the socket in a row, so that a flood leaves time to handle some of them.
@@ -175,12 +174,12 @@ impl Inbox {
     }
 
     /// Removes and returns the datagram to handle next.
-    pub(super) fn take(&mut self, triage: &mut impl Triage) -> Option<Datagram> {
+    pub(super) fn take(&mut self, triage: &mut impl Triage, batch: &Batch) -> Option<Datagram> {
         let now = triage.now();
         let datagram = if self.is_behind(now) {
             self.queue_by_sender(triage);
             self.shed(now);
-            self.find_urgent(triage, now).or_else(|| self.take_in_turn())?
+            self.find_urgent(triage, batch).or_else(|| self.take_in_turn())?
         } else {
             self.in_order.pop_front()?
         };
@@ -241,7 +240,7 @@ impl Inbox {
     }
 
     /// Examines each sender's newest datagram in turn, and sets aside those that are not urgent.
-    fn find_urgent(&mut self, triage: &mut impl Triage, begin: Instant) -> Option<Datagram> {
+    fn find_urgent(&mut self, triage: &mut impl Triage, batch: &Batch) -> Option<Datagram> {
         loop {
             let queued = self.unexamined.take_newest()?;
             match triage.priority(&queued.datagram) {
@@ -249,7 +248,7 @@ impl Inbox {
                 Priority::InitialSync => self.initial_sync.add(queued),
                 Priority::Deferred => self.deferred.add(queued),
             }
-            if triage.now() - begin > SEARCH {
+            if !batch.may_search(triage.now()) {
                 return None;
             }
         }
@@ -338,8 +337,13 @@ mod tests {
             assert_eq!(inbox.fill(|| datagrams.next().ok_or("all read")), Err("all read"));
         }
 
+        fn take(&mut self, inbox: &mut Inbox) -> Option<Datagram> {
+            let batch = Batch::new(self.now);
+            inbox.take(self, &batch)
+        }
+
         fn handle(&mut self, inbox: &mut Inbox) -> Datagram {
-            let datagram = inbox.take(self).unwrap();
+            let datagram = self.take(inbox).unwrap();
             self.now += Duration::from_millis(100);
             datagram
         }
@@ -383,7 +387,7 @@ mod tests {
             assert!(inbox.take_dropped() > 0);
 
             node.now += Duration::from_secs(11);
-            assert!(inbox.take(&mut node).is_none());
+            assert!(node.take(&mut inbox).is_none());
             assert!(inbox.is_empty());
         }
     }
@@ -416,7 +420,7 @@ mod tests {
             node.members.push(NEWCOMER);
             node.add(&mut inbox, writer, LEAVE, 1);
             for write in &writes[1..] {
-                assert_eq!(inbox.take(&mut node).unwrap().payload, *write);
+                assert_eq!(node.take(&mut inbox).unwrap().payload, *write);
             }
             assert_eq!(node.handle(&mut inbox).payload, LEAVE);
         }
@@ -465,7 +469,7 @@ mod tests {
         node.handle(&mut inbox);
 
         node.now += EXPIRY;
-        assert!(inbox.take(&mut node).is_none());
+        assert!(node.take(&mut inbox).is_none());
         assert!(inbox.is_empty());
         assert_eq!(inbox.take_dropped(), 0);
     }
