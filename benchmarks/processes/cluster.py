@@ -27,6 +27,7 @@ from pathlib import Path
 from statistics import fmean
 from typing import NamedTuple
 
+import network
 from kinds import Failure, Kind
 
 TIME_LIMIT = 60
@@ -51,12 +52,6 @@ class Usage(NamedTuple):
     jit: float
     memory: float
     traffic: float
-
-
-def loopback_traffic() -> int:
-    """Bytes sent over loopback, with the headers of IP, UDP and TCP."""
-    [line] = [line for line in Path("/proc/net/dev").read_text().splitlines() if line.strip().startswith("lo:")]
-    return int(line.split()[9])
 
 
 class Node:
@@ -119,15 +114,16 @@ class Node:
 
 
 class Cluster:
-    """Nodes of one kind on ports of their own, from `first_port` on."""
+    """Nodes of one kind on ports of their own, from `first_port` on. The first nodes run on `hosts`, if any."""
 
-    def __init__(self, kind: Kind, first_port: int) -> None:
+    def __init__(self, kind: Kind, first_port: int, hosts: Sequence[network.Host] = ()) -> None:
         self.kind = kind
         self.nodes: list[Node] = []
         """Those that run."""
         self.reports: dict[str, list[Report]] = defaultdict(list)
         """By what the nodes report, such as `member rust-3 DEAD`."""
         self._first_port = first_port
+        self._hosts = defaultdict(lambda: network.LOOPBACK, enumerate(hosts))
         self._started = 0
         self._unmeasured: list[Node] = []
         self._answers: dict[str, str] = {}
@@ -148,9 +144,12 @@ class Cluster:
         """
         kind = other_kind or self.kind
         old = self.nodes.copy()
+        seed = [self._hosts[0].address, str(self._first_port)]
         for number in range(self._started, self._started + count):
-            node_id, port = f"{self.kind.name}-{number}", self._first_port + number
-            command = ["env", *environment, *kind.command, node_id, str(port), str(self._first_port)]
+            node_id = f"{self.kind.name}-{number}"
+            host = self._hosts[number]
+            arguments = [node_id, host.address, str(self._first_port + number), *seed]
+            command = [*host.enter, "env", *environment, *kind.command, *arguments]
             self.nodes.append(Node(command, node_id, self._receive))
         self._started += count
         new = self.nodes[len(old) :]
@@ -207,12 +206,12 @@ class Cluster:
 
     def usage(self, action: Callable[[], None]) -> Usage:
         """What the nodes use during an action."""
-        began, used, traffic = time.monotonic(), self._processor_time(), loopback_traffic()
+        began, used, traffic = time.monotonic(), self._processor_time(), network.traffic()
         jit = self._compiler_time()
         action()
 
         seconds = time.monotonic() - began
-        used, traffic = self._processor_time() - used, loopback_traffic() - traffic
+        used, traffic = self._processor_time() - used, network.traffic() - traffic
         jit = self._compiler_time() - jit
         minutes = seconds / 60
         return Usage((used - jit) / minutes, jit / minutes, self.memory(), traffic / seconds / len(self.nodes))

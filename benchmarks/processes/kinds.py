@@ -48,13 +48,14 @@ KINDS = {
     "chitchat-200ms": Recipe("chitchat", "chitchat, 200 ms", "BROADCAST_INTERVAL=200"),
 }
 LOAD_NAMES = tuple(KINDS)
-# Two transmissions reach both peers of the three nodes in `rate`, but are too few for a larger cluster.
-TUNED_FOR_RATE = f"BROADCAST_INTERVAL=10 {TUNED} RETRANSMIT=2 HANDOFF=65536"
 # memberlist sends one packet per peer and round, so only large packets let it reach a high rate.
-KINDS["memberlist-60kB"] = Recipe("memberlist", "memberlist, 60 kB", f"{TUNED_FOR_RATE} PACKET_SIZE=60000")
+TUNED_FOR_RATE = "COMPRESS=0 HANDOFF=65536 PACKET_SIZE=60000"
+# Two transmissions reach both peers of the three nodes in `rate`, and a third makes up for a dropped packet.
+TUNED_FOR_THREE = f"{TUNED_FOR_RATE} BROADCAST_INTERVAL=4 GOSSIP_NODES=4 RETRANSMIT=3"
+KINDS["memberlist-60kB"] = Recipe("memberlist", "memberlist, 60 kB", TUNED_FOR_THREE)
 # Among ten nodes, RETRANSMIT=3 means six transmissions. With four, a node would miss (5/9)^9 = 0.5% of the writes.
 # Ten nodes exhaust two cores, so rounds of 20 ms sustain a higher rate than rounds of 10 ms.
-TUNED_FOR_TEN = "BROADCAST_INTERVAL=20 GOSSIP_NODES=6 COMPRESS=0 RETRANSMIT=3 HANDOFF=65536 PACKET_SIZE=60000"
+TUNED_FOR_TEN = f"{TUNED_FOR_RATE} BROADCAST_INTERVAL=20 GOSSIP_NODES=6 RETRANSMIT=3"
 KINDS["memberlist-60kB-ten"] = Recipe("memberlist", "memberlist, 60 kB, for ten", TUNED_FOR_TEN)
 # Each round copies the store, so a store of 30,000 keys needs a longer interval.
 KINDS["chitchat-70ms"] = Recipe("chitchat", "chitchat, 70 ms", "BROADCAST_INTERVAL=70")
@@ -71,7 +72,7 @@ class Kind(NamedTuple):
 
     name: str
     command: list[str]
-    """Starts a node, with its id, its port and the port of its seed as further arguments."""
+    """Starts a node, with its id, its host and port, and those of its seed as further arguments."""
 
 
 def find(name: str, *, optimised: bool) -> Kind:

@@ -19,6 +19,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
+import network
 import receive_buffers
 from cluster import TIME_LIMIT, Cluster
 from kinds import KINDS, Failure, Kind, find
@@ -145,7 +146,11 @@ class Writer:
 def warmed_up(kind: Kind, options: Namespace) -> Iterator[Writer]:
     """Starts a cluster, and warms it up at the first rate."""
     # All kinds get the same node ids, because ids and keys count as traffic.
-    with tempfile.NamedTemporaryFile("w") as key_file, Cluster(Kind("node", kind.command), FIRST_PORT) as cluster:
+    with (
+        tempfile.NamedTemporaryFile("w") as key_file,
+        network.hosts(options.nodes, options.loss) as hosts,
+        Cluster(Kind("node", kind.command), FIRST_PORT, hosts) as cluster,
+    ):
         print(secrets.token_hex(32), file=key_file, flush=True)
         environment = [f"BENCHMARK_KEY_FILE={key_file.name}"] if options.encrypt else []
         if options.rmem_max:
@@ -155,7 +160,8 @@ def warmed_up(kind: Kind, options: Namespace) -> Iterator[Writer]:
             cluster.start(options.nodes - 1, environment, find(options.peers, optimised=not options.quick))
         cluster.start(options.nodes - len(cluster.nodes), environment)
         if options.rmem_max:
-            receive_buffers.check(range(FIRST_PORT, FIRST_PORT + options.nodes), options.rmem_max)
+            for port, host in enumerate(hosts, FIRST_PORT):
+                receive_buffers.check(host, port, options.rmem_max)
 
         writer = Writer(cluster, options.rate, options.keys, options.value_size)
         for _ in range(options.jvm_warm_up if KINDS[kind.name].program == "java" else 1):

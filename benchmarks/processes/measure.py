@@ -287,6 +287,7 @@ def measure(name: str, measured: list[Kind], options: Namespace) -> list[str]:
             setattr(options, option, defaults[options.quick])
     settings = ", ".join(f"{flag(option)} {getattr(options, option):,}" for option in figure.options)
     settings += (", encrypted" if options.encrypt else "") + (f", peers {options.peers}" if options.peers else "")
+    settings += "" if options.loss is None else f", veth with {options.loss:g}% loss"
     settings += f", rmem_max {options.rmem_max or receive_buffers.host_limit():,}"
     for variable, value in os.environ.items():
         if variable.startswith("BENCHMARK_") and variable != INSIDE:
@@ -329,10 +330,14 @@ def arguments() -> Namespace:
         if isinstance(figure, Series):
             command.add_argument("--encrypt", action="store_true", help="give the nodes an encryption key")
             command.add_argument("--rmem-max", type=int, metavar="BYTES", help="imitate a lower net.core.rmem_max")
+            command.add_argument(
+                "--loss", type=float, metavar="PERCENT",
+                help="connect the nodes by veth pairs with an MTU of 1,500 and this packet loss; needs ip and nft",
+            )
             command.add_argument("--peers", choices=("rust", "rust-200ms"), help="measure one node among peers of this kind")
         if name == "load":
             command.add_argument("--plot", metavar="FILE", help="plot CPU time against lag; needs matplotlib")
-    parser.set_defaults(plot=None, encrypt=False, peers=None, rmem_max=None)
+    parser.set_defaults(plot=None, encrypt=False, peers=None, rmem_max=None, loss=None)
     commands.add_parser("all", parents=[shared], help="all of these")
     options = parser.parse_args()
     figures = FIGURES if options.figure == "all" else [options.figure]
@@ -355,6 +360,8 @@ def arguments() -> Namespace:
         parser.error(f"cannot write {options.plot}, because its directory does not exist")
     if options.rmem_max is not None and not 0 < options.rmem_max <= receive_buffers.host_limit():
         parser.error(f"--rmem-max must be from 1 to this host's net.core.rmem_max, {receive_buffers.host_limit()}")
+    if options.loss is not None and not 0 <= options.loss < 100:
+        parser.error("--loss must be at least 0 and below 100")
     for option in MEANINGS:
         least = 2 if option == "nodes" else 1
         if (value := getattr(options, option, None)) is not None and value < least:
@@ -376,6 +383,8 @@ def main() -> None:
             machine = f"{os.cpu_count()} cores of {cpu_model()}, load {os.getloadavg()[0]:.2f}, Linux {platform.release()}"
             print(", ".join([machine, *map(kinds.version, programs)]), flush=True)
             enter_namespace()
+            if options.loss is not None:
+                raise Failure("--loss needs a network namespace, which `unshare` could not create")
         failures = []
         for name, chosen in options.figures.items():
             measured = [kinds.find(kind, optimised=not options.quick) for kind in chosen]

@@ -4,6 +4,7 @@ import re
 from pathlib import Path
 
 from kinds import HERE, PROGRAMS, Failure, run
+from network import Host
 
 LIBRARY = PROGRAMS / "rmem_max.so"
 
@@ -22,11 +23,10 @@ def environment(limit: int) -> list[str]:
     return [f"LD_PRELOAD={LIBRARY}", f"BENCHMARK_RMEM_MAX={limit}"]
 
 
-def check(ports: range, limit: int) -> None:
-    """Fails unless the sockets on these ports obey the limit, because a failed preload causes only a warning."""
-    selection = f"sport >= :{ports[0]} and sport <= :{ports[-1]}"
-    sockets = run("ss", "--udp", "--all", "--numeric", "--memory", selection)
+def check(host: Host, port: int, limit: int) -> None:
+    """Fails unless the socket on this port obeys the limit, because a failed preload causes only a warning."""
+    sockets = run(*host.enter, "ss", "--udp", "--all", "--numeric", "--memory", f"sport = :{port}")
     # Linux doubles the size that a process asks for.
     sizes = [int(size) // 2 for size in re.findall(r",rb(\d+),", sockets)]
-    if len(sizes) < len(ports) or max(sizes) > limit:
-        raise Failure(f"--rmem-max {limit} had no effect: the {len(ports)} nodes have receive buffers of {sizes} bytes")
+    if not sizes or max(sizes) > limit:
+        raise Failure(f"--rmem-max {limit} had no effect: port {port} has receive buffers of {sizes} bytes")

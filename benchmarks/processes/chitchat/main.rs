@@ -15,17 +15,17 @@ use tokio::sync::{Mutex, mpsc};
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = env::args().skip(1).collect();
-    let [id, port, seed] = &arguments[..] else {
-        return Err("usage: chitchat-node ID PORT PORT-OF-SEED".into());
+    let [id, host, port, seed_host, seed] = &arguments[..] else {
+        return Err("usage: chitchat-node ID HOST PORT SEED-HOST SEED-PORT".into());
     };
-    let address = format!("127.0.0.1:{port}").parse()?;
+    let address = format!("{host}:{port}").parse()?;
     let interval = env::var("BENCHMARK_BROADCAST_INTERVAL").map_or(Ok(1_000), |ms| ms.parse())?;
     let config = ChitchatConfig {
         chitchat_id: ChitchatId::new(id.clone(), 0, address),
         cluster_id: "benchmark".to_owned(),
         gossip_interval: Duration::from_millis(interval),
         listen_addr: address,
-        seed_nodes: Vec::from_iter((seed != port).then(|| format!("127.0.0.1:{seed}"))),
+        seed_nodes: Vec::from_iter((seed != port).then(|| format!("{seed_host}:{seed}"))),
         failure_detector_config: FailureDetectorConfig::default(),
         marked_for_deletion_grace_period: Duration::from_secs(3_600),
         catchup_callback: None,

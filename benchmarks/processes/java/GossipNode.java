@@ -16,8 +16,8 @@ final class GossipNode {
     }
 
     public static void main(String[] args) throws IOException, InterruptedException {
-        if (args.length != 3) {
-            System.err.println("usage: GossipNode ID PORT PORT-OF-SEED");
+        if (args.length != 5) {
+            System.err.println("usage: GossipNode ID HOST PORT SEED-HOST SEED-PORT");
             System.exit(2);
         }
         LogManager.getLogManager().reset();
@@ -25,9 +25,9 @@ final class GossipNode {
         path("BENCHMARK_KEY_FILE").ifPresent(config::keyFile);
         path("BENCHMARK_STATE_DIR").ifPresent(config::stateDir);
         MumbaiGossipProtocol node =
-                new MumbaiGossipProtocol(args[0], "127.0.0.1", Integer.parseInt(args[1]), config.build());
-        if (!args[2].equals(args[1])) {
-            node.addNode("seed", "127.0.0.1", Integer.parseInt(args[2]));
+                new MumbaiGossipProtocol(args[0], args[1], Integer.parseInt(args[2]), config.build());
+        if (!args[4].equals(args[2])) {
+            node.addNode("seed", args[3], Integer.parseInt(args[4]));
         }
         node.watchMembers(change -> {
             if (change.newState() != null) {
