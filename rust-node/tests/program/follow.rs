@@ -317,6 +317,22 @@ async fn a_command_that_hangs_is_killed_and_retried_despite_the_minimum_interval
 }
 
 #[tokio::test]
+async fn a_daemon_survives_the_command_that_started_it_with_or_without_a_timeout() {
+    let agent = Agent::new();
+    let _node = agent.start(&[]);
+    // The daemon waits until the test has seen `follow` exit.
+    let exec =
+        "--exec=(until [ -e exited ] || [ ! -e template ]; do sleep 0.05; done; touch alive) &";
+    for flags in [&[exec, "--once"][..], &[exec, "--once", "--exec-timeout=0"]] {
+        let list = List::new();
+        assert_eq!(list.follow(&agent, flags).status().await, Some(0));
+
+        fs::write(list.path("exited"), "").unwrap();
+        until("the daemon runs", async || list.path("alive").exists()).await;
+    }
+}
+
+#[tokio::test]
 async fn an_empty_template_creates_a_file_but_does_not_empty_one() {
     let agent = Agent::new();
     let list = List::of("");

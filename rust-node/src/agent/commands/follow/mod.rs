@@ -30,7 +30,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until};
 
 use super::signals::{Signal, Signals, die_of};
-use crate::agent::arguments::{positive_seconds, seconds};
+use crate::agent::arguments::seconds;
 use crate::agent::client::Client;
 use crate::agent::commands::problem::Problem;
 use crate::cli::error::CliError;
@@ -47,6 +47,8 @@ const QUIET: Duration = Duration::from_millis(100);
 const MAX_BATCH: Duration = Duration::from_secs(1);
 /// The pause before a failed write, validation or command is retried.
 const RETRY: Duration = Duration::from_secs(5);
+/// In seconds. A reload takes far less, and a hung command holds up every later update.
+const COMMAND_TIMEOUT: &str = "60";
 
 #[derive(Debug, Args)]
 pub(super) struct Options {
@@ -65,12 +67,14 @@ pub(super) struct Options {
     /// Shell command to run after each change to the file
     #[arg(long, value_name = "COMMAND")]
     exec: Option<String>,
-    /// Seconds after which --validate is killed and counts as failed [default: never]
-    #[arg(long, value_name = "SECONDS", value_parser = positive_seconds, requires = "validate")]
-    validate_timeout: Option<Duration>,
-    /// Seconds after which --exec is killed and counts as failed [default: never]
-    #[arg(long, value_name = "SECONDS", value_parser = positive_seconds, requires = "exec")]
-    exec_timeout: Option<Duration>,
+    /// Seconds after which --validate is killed and counts as failed; 0 means never
+    #[arg(long, value_name = "SECONDS", value_parser = seconds, requires = "validate")]
+    #[arg(default_value = COMMAND_TIMEOUT)]
+    validate_timeout: Duration,
+    /// Seconds after which --exec is killed and counts as failed; 0 means never
+    #[arg(long, value_name = "SECONDS", value_parser = seconds, requires = "exec")]
+    #[arg(default_value = COMMAND_TIMEOUT)]
+    exec_timeout: Duration,
     /// Minimum number of seconds between two changes to the file
     #[arg(long, value_name = "SECONDS", default_value = "0", value_parser = seconds)]
     min_interval: Duration,
@@ -138,7 +142,10 @@ async fn follow(client: Client, options: &Options, reloads: &Notify) -> Result<(
 
 /// A dry run prints the file instead of writing it, and does not run `--exec`.
 fn writer_for(options: &Options, template: Template) -> Writer {
-    let hook = |command: &Option<String>, limit| Some(Hook { command: command.clone()?, limit });
+    let hook = |command: &Option<String>, timeout: Duration| {
+        let limit = (!timeout.is_zero()).then_some(timeout);
+        Some(Hook { command: command.clone()?, limit })
+    };
     let validate = hook(&options.validate, options.validate_timeout);
     match &options.output {
         Some(path) if !options.dry_run => {
