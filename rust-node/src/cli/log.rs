@@ -81,6 +81,13 @@ impl Log {
         log
     }
 
+    /// Queues a line, or drops it if the queue is full.
+    pub(super) fn add(&self, line: String) {
+        if self.lines.try_send(Line::Text(line.into_bytes())).is_err() {
+            self.missed.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
     /// Waits until all lines are written, for at most `FLUSH_TIMEOUT`.
     pub(super) fn flush(&self) {
         let (written, wait) = sync_channel(1);
@@ -97,10 +104,7 @@ pub(crate) fn warn(message: &str) {
 impl Write for Log {
     /// Takes one line.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let translated = flag_names::translate(&String::from_utf8_lossy(line));
-        if self.lines.try_send(Line::Text(translated.into_bytes())).is_err() {
-            self.missed.fetch_add(1, Ordering::Relaxed);
-        }
+        self.add(flag_names::translate(&String::from_utf8_lossy(line)));
         Ok(line.len())
     }
 

@@ -32,7 +32,7 @@ use error::CliError;
 use mumbai_gossip::sealed::new_key;
 use secret_output::print_secret;
 use settings::Settings;
-use terminal::report;
+use terminal::{flush_reports, report};
 
 const NAME: &str = "mumbai-gossip";
 const STRAY_ARGUMENT: &str =
@@ -55,7 +55,7 @@ pub(crate) fn parse_and_execute(
         Err(why) => Err(CliError::usage(describe(why))),
     };
 
-    match result {
+    let status = match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(CliError { status, line }) => {
             if !line.is_empty() {
@@ -63,7 +63,9 @@ pub(crate) fn parse_and_execute(
             }
             ExitCode::from(status)
         }
-    }
+    };
+    flush_reports();
+    status
 }
 
 /// The commands of a node, with `more_commands` in the middle of the help.

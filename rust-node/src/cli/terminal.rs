@@ -2,13 +2,33 @@
 //! the cursor, start a new line or reverse the text around them.
 
 use std::io::{self, Write};
+use std::sync::OnceLock;
+
+use super::log::Log;
+
+static QUEUE: OnceLock<Log> = OnceLock::new();
+
+/// Keeps [`report`] from blocking from now on. Call [`flush_reports`] before the process exits.
+#[cfg(feature = "cli")]
+pub(crate) fn queue_reports() {
+    QUEUE.get_or_init(|| Log::start(tracing::Level::WARN.into(), super::log::Format::Text, ""));
+}
+
+pub(crate) fn flush_reports() {
+    if let Some(queue) = QUEUE.get() {
+        queue.flush();
+    }
+}
 
 /// Prints a message as one line on standard error.
 pub(crate) fn report(message: &str) {
     // Standard error is unbuffered, and `register` shares it with a service, so write one piece.
     let line = format!("mumbai-gossip: {}\n", one_line(message));
-    // Standard error may be closed.
-    let _ = io::stderr().write_all(line.as_bytes());
+    match QUEUE.get() {
+        Some(queue) => queue.add(line),
+        // Standard error may be closed.
+        None => drop(io::stderr().write_all(line.as_bytes())),
+    }
 }
 
 /// Escapes every character that could end the line or control the terminal.

@@ -1,7 +1,10 @@
 //! The `follow` command.
 
 use std::fs;
+use std::io::Write;
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::UnixStream;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -330,6 +333,27 @@ async fn a_daemon_survives_the_command_that_started_it_with_or_without_a_timeout
         fs::write(list.path("exited"), "").unwrap();
         until("the daemon runs", async || list.path("alive").exists()).await;
     }
+}
+
+#[tokio::test]
+async fn a_blocked_log_does_not_hold_up_the_file() {
+    let (log, _reader) = UnixStream::pair().unwrap();
+    log.set_nonblocking(true).unwrap();
+    while (&log).write(b"x").is_ok() {}
+    log.set_nonblocking(false).unwrap();
+
+    let agent = Agent::new();
+    let list = List::new();
+    let _node = agent.start(&[]);
+    // The failing command is reported after the first update.
+    let flags = ["api/", "--template=template", "--output=list", "--exec=false"];
+    let mut command = agent.command("follow", &flags);
+    command.current_dir(list.path("")).stderr(OwnedFd::from(log));
+    let _follow = Process::without_address(command.spawn().unwrap());
+
+    list.becomes("[]").await;
+    agent.set("a:1");
+    list.becomes("[a:1]").await;
 }
 
 #[tokio::test]

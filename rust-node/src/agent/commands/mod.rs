@@ -25,7 +25,7 @@ use crate::agent::client::{Client, ClientError, Written, encoded, is_https, path
 use crate::agent::services::{Address, Retirement};
 use crate::agent::token::Token;
 use crate::cli::error::CliError;
-use crate::cli::terminal::{changes_layout, escape, report};
+use crate::cli::terminal::{changes_layout, escape, queue_reports, report};
 use crate::cli::text::json_or_text;
 
 /// The advice for an `https://` address.
@@ -168,6 +168,11 @@ pub(super) fn run(matches: &ArgMatches, output: impl Write) -> Result<io::Result
     if init::is_pid_1() {
         let status = runtime.block_on(init::supervise()).map_err(CliError::failure)?;
         return CliError::exit_like(status).map(Ok);
+    }
+
+    // A blocked log must not keep these from renewing a key, passing on a signal or updating a file.
+    if matches!(action, Action::Register(_) | Action::Follow(_)) {
+        queue_reports();
     }
 
     let token = Token::find(server.http_token_file.as_deref()).map_err(CliError::usage)?;

@@ -34,7 +34,7 @@ use crate::agent::arguments::seconds;
 use crate::agent::client::Client;
 use crate::agent::commands::problem::Problem;
 use crate::cli::error::CliError;
-use crate::cli::terminal::report;
+use crate::cli::terminal::{flush_reports, report};
 use feed::Feed;
 use output::Output;
 use template::Template;
@@ -97,6 +97,7 @@ pub(super) async fn run(client: Client, options: Options) -> Result<(), CliError
         signal = fatal_signal => signal,
     };
     // The update that was under way has been dropped by now, and its temporary file with it.
+    flush_reports();
     die_of(signal)
 }
 
