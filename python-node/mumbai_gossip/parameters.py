@@ -20,7 +20,11 @@ RANGES: dict[str, tuple[int | str, int, str]] = {
     "sync_interval": ("gossip_interval", _MOST, "time between anti-entropy exchanges"),
     "broadcast_interval": (1, _MOST, "minimum time between two broadcasts"),
     "fanout": (1, 32, "number of random members that receive a broadcast"),
-    "max_packet_size": (1_150, 65_507, "largest datagram sent, in bytes; the default is capped at 1232"),
+    "max_packet_size": (
+        1_150,
+        65_507,
+        "largest datagram to send, in bytes; at the default, at most 1232 bytes are sent",
+    ),
     "compression_threshold": (0, 16_384, "longest text sent without trying to compress it, in bytes"),
     "max_members": (1, _MOST, "maximum number of members"),
     "max_entries": (1, _MOST, "number of entries at which writes of new keys are refused"),

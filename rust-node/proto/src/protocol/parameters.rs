@@ -118,7 +118,7 @@ parameters! {
     sync_interval "syncInterval" = 10_000, |p| p.gossip_interval, MAX, "Time between anti-entropy exchanges";
     broadcast_interval "broadcastInterval" = 10, |_| 1, MAX, "Minimum time between two broadcasts";
     fanout "fanout" = 3, |_| 1, 32, "Number of random members that receive a broadcast";
-    max_packet_size "maxPacketSize" = 1_400, |_| 1_150, 65_507, "Largest datagram sent, in bytes; the default is capped at 1232";
+    max_packet_size "maxPacketSize" = 1_400, |_| 1_150, 65_507, "Largest datagram to send, in bytes; at the default, at most 1232 bytes are sent";
     compression_threshold "compressionThreshold" = 200, |_| 0, 16_384, "Longest message sent without trying to compress it, in bytes";
     max_members "maxMembers" = 1_024, |_| 1, MAX, "Maximum number of members";
     max_entries "maxEntries" = 65_536, |_| 1, MAX, "Number of entries at which writes of new keys are refused";

@@ -24,8 +24,13 @@ public enum Parameter {
     BROADCAST_INTERVAL(Unit.MILLISECONDS, 10, 1, "minimum time between two broadcasts"),
     /** Number of random members that receive a broadcast. */
     FANOUT(Unit.NONE, 3, 1, 32, "number of random members that receive a broadcast"),
-    /** Largest datagram sent, in bytes. The default is capped at 1232. */
-    MAX_PACKET_SIZE(Unit.NONE, 1_400, 1_150, 65_507, "largest datagram sent, in bytes; the default is capped at 1232"),
+    /** Largest datagram to send, in bytes. At the default, at most 1232 bytes are sent. */
+    MAX_PACKET_SIZE(
+            Unit.NONE,
+            1_400,
+            1_150,
+            65_507,
+            "largest datagram to send, in bytes; at the default, at most 1232 bytes are sent"),
     /** Longest text sent without trying to compress it, in bytes. */
     COMPRESSION_THRESHOLD(Unit.NONE, 200, 0, 16_384, "longest text sent without trying to compress it, in bytes"),
     /** Maximum number of members. */
