@@ -7,17 +7,16 @@
 use std::mem;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use tokio::sync::Notify;
 
 use super::backlog::Backlog;
+use super::brief_wait::{BRIEF, BriefWaits};
 use crate::wire::Entry;
 
 /// As many as a full store has by default. Beyond that, a snapshot is cheaper than the queue.
 const MAX_QUEUED_ENTRIES: usize = 65_536;
-/// Waking a thread on another core takes about this long, so shorter waits do not sleep.
-const BRIEF: Duration = Duration::from_micros(50);
 
 #[derive(Debug, Default)]
 pub(crate) struct JournalQueue {
@@ -35,8 +34,7 @@ struct State {
     progress: Progress,
     /// Whether the appending thread sleeps. Waking it costs a system call even if it does not.
     is_asleep: bool,
-    /// Whether its last wait was so short that writes seem to come back to back.
-    is_in_demand: bool,
+    brief_waits: BriefWaits,
     is_closed: bool,
 }
 
@@ -65,13 +63,20 @@ impl JournalQueue {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets other threads run until a condition holds, but only for a [`BRIEF`] time. Without the
-    /// yield, the awaited thread could not run on a single core.
+    /// Lets other threads run until a condition holds, but only for a [`BRIEF`] time.
     fn linger(&self, is_over: impl Fn(&State) -> bool) {
         let begin = Instant::now();
-        while !is_over(&self.lock()) && begin.elapsed() < BRIEF {
-            thread::yield_now();
+        let mut state = self.lock();
+        if !state.brief_waits.are_worthwhile(begin) {
+            return;
         }
+
+        while !is_over(&state) && begin.elapsed() < BRIEF {
+            drop(state);
+            thread::yield_now();
+            state = self.lock();
+        }
+        state.brief_waits.on_yielded(begin, Instant::now());
     }
 
     /// Waits briefly for the queued entries, if the appending thread is awake and is not held up.
@@ -127,7 +132,7 @@ impl JournalQueue {
     /// Blocks until there are entries. Returns false once the queue is closed.
     pub(super) fn wait_for_entries(&self) -> bool {
         let begin = Instant::now();
-        self.linger(|state| !state.is_in_demand || !state.batch.entries.is_empty());
+        self.linger(|state| !state.batch.entries.is_empty());
 
         let mut state = self.lock();
         while state.batch.entries.is_empty() && !state.is_closed {
@@ -135,8 +140,7 @@ impl JournalQueue {
             state = self.filled.wait(state).unwrap_or_else(PoisonError::into_inner);
         }
         state.is_asleep = false;
-        // A wait that has slept includes the time for waking up.
-        state.is_in_demand = begin.elapsed() < 2 * BRIEF;
+        state.brief_waits.on_entries(begin.elapsed());
 
         // The append counts from now, because a thread that the disk has stalled may hold the file.
         state.progress.busy_since.get_or_insert_with(Instant::now);

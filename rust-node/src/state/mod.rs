@@ -10,6 +10,7 @@
 //! | `lock` | Keeps other nodes out (`lock.rs`) |
 
 mod backlog;
+mod brief_wait;
 mod chain;
 mod error;
 mod file;
