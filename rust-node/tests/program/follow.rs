@@ -319,20 +319,46 @@ async fn a_command_that_hangs_is_killed_and_retried_despite_the_minimum_interval
     until("it tries again", async || list.read("tries").len() > 1).await;
 }
 
+/// A script that waits until the test has seen `follow` exit.
+const OUTLIVE_FOLLOW: &str =
+    "until [ -e exited ] || [ ! -e template ]; do sleep 0.05; done; touch alive";
+
+async fn assert_outlives_follow(list: &List) {
+    fs::write(list.path("exited"), "").unwrap();
+    until("the script is still running", async || list.path("alive").exists()).await;
+}
+
 #[tokio::test]
 async fn a_daemon_survives_the_command_that_started_it_with_or_without_a_timeout() {
     let agent = Agent::new();
     let _node = agent.start(&[]);
-    // The daemon waits until the test has seen `follow` exit.
-    let exec =
-        "--exec=(until [ -e exited ] || [ ! -e template ]; do sleep 0.05; done; touch alive) &";
+    let exec = &*format!("--exec=({OUTLIVE_FOLLOW}) &");
     for flags in [&[exec, "--once"][..], &[exec, "--once", "--exec-timeout=0"]] {
         let list = List::new();
         assert_eq!(list.follow(&agent, flags).status().await, Some(0));
-
-        fs::write(list.path("exited"), "").unwrap();
-        until("the daemon runs", async || list.path("alive").exists()).await;
+        assert_outlives_follow(&list).await;
     }
+}
+
+#[tokio::test]
+async fn a_stop_lets_a_running_command_finish() {
+    let agent = Agent::new();
+    let list = List::new();
+    let _node = agent.start(&[]);
+    let exec = format!("--exec=echo reloading >&2; {OUTLIVE_FOLLOW}");
+    let mut follow = list.follow(&agent, &[&exec]);
+    follow.told("reloading");
+
+    follow.process.signal("TERM");
+    follow.status().await;
+    assert_outlives_follow(&list).await;
+}
+
+#[test]
+fn commands_time_out_after_a_minute_by_default() {
+    let help = Agent::new().says("follow", &["--help"]);
+    let help = Vec::from_iter(help.split_whitespace()).join(" ");
+    assert_eq!(help.matches("0 means never [default: 60]").count(), 2, "{help}");
 }
 
 #[tokio::test]

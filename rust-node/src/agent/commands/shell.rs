@@ -31,7 +31,8 @@ impl Capture {
 }
 
 /// Runs a command with this process's standard streams. The `argument` is available as `$1`. After
-/// the time `limit`, the command and its children are killed.
+/// the time `limit`, the command and its children are killed. Dropping the future does not kill
+/// them, because half a reload can leave a proxy down.
 pub(super) async fn run(
     script: &str,
     argument: Option<&OsStr>,
@@ -41,8 +42,11 @@ pub(super) async fn run(
     command.args(argument);
     let Some(limit) = limit else { return outcome(command.status().await?) };
 
-    let mut group = ProcessGroup::spawn(command)?;
-    let status = timeout(limit, group.0.wait()).await.map_err(|_| timed_out(limit))?;
+    let mut leader = spawn_leader(command)?;
+    let Ok(status) = timeout(limit, leader.wait()).await else {
+        drop(ProcessGroup(leader));
+        return Err(timed_out(limit));
+    };
     outcome(status?)
 }
 
@@ -56,7 +60,7 @@ pub(super) async fn run_quietly(script: &str, output: Option<&mut Capture>) -> i
     let mut command = command(&format!("exec 2>&1; {script}"));
     let stdout = if output.is_some() { Stdio::piped() } else { Stdio::null() };
     command.stdin(Stdio::null()).stdout(stdout).stderr(Stdio::null());
-    let mut group = ProcessGroup::spawn(command)?;
+    let mut group = ProcessGroup(spawn_leader(command)?);
 
     let pipe = group.0.stdout.take().zip(output);
     let mut reading = std::pin::pin!(async {
@@ -88,23 +92,27 @@ fn outcome(status: ExitStatus) -> io::Result<()> {
     status.success().ok_or_else(|| io::Error::other(status.to_string()))
 }
 
+/// Starts a command in a process group of its own.
+fn spawn_leader(mut command: Command) -> io::Result<Child> {
+    #[cfg(unix)]
+    command.process_group(0);
+    command.spawn()
+}
+
 /// Kills a process group on drop, unless its leader has exited.
 struct ProcessGroup(Child);
 
-impl ProcessGroup {
-    fn spawn(mut command: Command) -> io::Result<Self> {
-        #[cfg(unix)]
-        command.process_group(0);
-        command.kill_on_drop(true).spawn().map(Self)
-    }
-}
-
-#[cfg(unix)]
 impl Drop for ProcessGroup {
+    #[cfg(unix)]
     fn drop(&mut self) {
         use rustix::process::{Pid, Signal, kill_process_group};
         if let Some(leader) = self.0.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
             let _ = kill_process_group(leader, Signal::KILL);
         }
+    }
+
+    #[cfg(not(unix))]
+    fn drop(&mut self) {
+        let _ = self.0.start_kill();
     }
 }
