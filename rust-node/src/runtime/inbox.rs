@@ -393,6 +393,22 @@ mod tests {
     }
 
     #[test]
+    fn a_batch_searches_a_long_backlog_only_once() {
+        let mut node = SlowNode::new();
+        let mut inbox = Inbox::default();
+        node.add(&mut inbox, BUSY, ENTRIES, 1_000);
+        node.now += Duration::from_secs(2);
+
+        let began = node.now;
+        let batch = Batch::new(began);
+        for _ in 0..10 {
+            inbox.take(&mut node, &batch).unwrap();
+        }
+        // Once the search has used up its time, each turn examines only one more datagram.
+        assert_eq!(node.now - began, Duration::from_millis(210));
+    }
+
+    #[test]
     fn members_take_turns_at_a_node_that_is_behind() {
         let mut node = SlowNode::new();
         let mut inbox = Inbox::default();
