@@ -20,7 +20,8 @@ pub(super) struct BroadcastPacing {
     arrivals: BTreeMap<EntryVersion, Arrivals>,
     /// How many broadcast datagrams the node has received.
     echoes: usize,
-    /// When the node broadcast early. Several peers can report the same broadcast.
+    /// When the node broadcast early. Several peers can report the same broadcast, with times that
+    /// differ by a millisecond.
     early: BTreeSet<u64>,
 }
 
@@ -73,8 +74,13 @@ impl BroadcastPacing {
             return Ok(());
         }
 
+        let is_excused =
+            self.early.range(at.saturating_sub(1)..=at.saturating_add(1)).next().is_some();
+        if is_excused {
+            return Ok(());
+        }
         // Nobody sees when the node reads a datagram, so every datagram counts, but only once.
-        if self.early.contains(&at) || self.early.len() < self.echoes / ECHOES {
+        if self.early.len() < self.echoes / ECHOES {
             self.early.insert(at);
             return Ok(());
         }

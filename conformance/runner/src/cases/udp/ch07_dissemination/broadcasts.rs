@@ -305,7 +305,8 @@ pub(crate) fn broadcast_at_once() -> Case {
          entry to the other member without waiting for a tick or another datagram: the median of \
          up to {SAMPLES} such delays must be at most a tenth of a `gossipInterval`, and at most \
          {MAX_DELAY} ms. The first member then sends {QUICK_ENTRIES} entries about {} ms apart. The node \
-         must keep its broadcasts `broadcastInterval` apart, and must send the last entry too.",
+         must keep its broadcasts `broadcastInterval` apart, except once for every twelve datagrams \
+         that it has received, and must send the last entry too.",
         slow_settings().gossip_interval_ms,
         QUICK_PAUSE.as_millis()
     ));
