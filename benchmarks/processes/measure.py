@@ -362,6 +362,8 @@ def arguments() -> Namespace:
         parser.error(f"--rmem-max must be from 1 to this host's net.core.rmem_max, {receive_buffers.host_limit()}")
     if options.loss is not None and not 0 <= options.loss < 100:
         parser.error("--loss must be at least 0 and below 100")
+    if options.loss is not None and not options.encrypt:
+        parser.error("--loss needs --encrypt, because nodes refuse plaintext beyond loopback")
     for option in MEANINGS:
         least = 2 if option == "nodes" else 1
         if (value := getattr(options, option, None)) is not None and value < least:
