@@ -116,7 +116,7 @@ parameters! {
     dead_retention "deadRetention" = 60_000, |_| 0, MAX, "How long a DEAD member stays listed";
     remembered_retention "rememberedRetention" = 86_400_000, |_| 0, MAX, "How long the address of a removed member is still probed";
     sync_interval "syncInterval" = 10_000, |p| p.gossip_interval, MAX, "Time between anti-entropy exchanges";
-    broadcast_interval "broadcastInterval" = 10, |_| 1, MAX, "Minimum time between two broadcasts";
+    broadcast_interval "broadcastInterval" = 10, |_| 1, MAX, "Pause between two broadcasts, unless peers relay them quickly";
     fanout "fanout" = 3, |_| 1, 32, "Number of random members that receive a broadcast";
     max_packet_size "maxPacketSize" = 1_400, |_| 1_150, 65_507, "Largest datagram to send, in bytes; at the default, at most 1232 bytes are sent";
     compression_threshold "compressionThreshold" = 200, |_| 0, 16_384, "Longest message sent without trying to compress it, in bytes";
