@@ -20,11 +20,12 @@ const NODE: &str = "node.py run --id {id} --port {port} --seed {seed} \
 /// The Python node. Each datagram first passes through a function `change`.
 const WRAPPER: &str = "
 import os, runpy, signal, socket, time
-receive = socket.socket.recvfrom
-def recvfrom(self, *arguments):
-    datagram, source = receive(self, *arguments)
-    return change(datagram), source
-socket.socket.recvfrom = recvfrom
+def recvfrom_into(self, buffer):
+    datagram, source = self.recvfrom(len(buffer))
+    datagram = change(datagram)
+    buffer[:len(datagram)] = datagram
+    return len(datagram), source
+socket.socket.recvfrom_into = recvfrom_into
 runpy.run_module('mumbai_gossip', run_name='__main__')
 ";
 

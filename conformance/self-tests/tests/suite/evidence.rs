@@ -18,15 +18,17 @@ def once(): return not os.path.exists('struck') and bool(open('struck', 'w'))
 def sent(message): pass
 def got(datagram): return datagram
 exec(os.environ['BUG'])
-send, receive = socket.socket.sendto, socket.socket.recvfrom
+send = socket.socket.sendto
 def sendto(self, datagram, to):
     message = json.loads(datagram if datagram[:1] == b'{' else zlib.decompress(datagram))
     sent(message)
     return send(self, zlib.compress(json.dumps(message, separators=',:').encode()), to)
-def recvfrom(self, *arguments):
-    datagram, source = receive(self, *arguments)
-    return got(datagram), source
-socket.socket.sendto, socket.socket.recvfrom = sendto, recvfrom
+def recvfrom_into(self, buffer):
+    datagram, source = self.recvfrom(len(buffer))
+    datagram = got(datagram)
+    buffer[:len(datagram)] = datagram
+    return len(datagram), source
+socket.socket.sendto, socket.socket.recvfrom_into = sendto, recvfrom_into
 runpy.run_module('mumbai_gossip', run_name='__main__')
 ";
 

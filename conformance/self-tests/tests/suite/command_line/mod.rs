@@ -131,9 +131,11 @@ fn scripted() -> String {
 const CARELESS_NODE: &str = r#"
 import os, runpy, socket
 class Careless(socket.socket):
-    def recvfrom(self, *arguments):
-        datagram, source = super().recvfrom(*arguments)
-        return datagram.replace(b'"type":"PING","type"', b'"type"'), source
+    def recvfrom_into(self, buffer):
+        datagram, source = self.recvfrom(len(buffer))
+        datagram = datagram.replace(b'"type":"PING","type"', b'"type"')
+        buffer[:len(datagram)] = datagram
+        return len(datagram), source
 if os.path.exists("buggy"):
     socket.socket = Careless
 runpy.run_module("mumbai_gossip", run_name="__main__")
