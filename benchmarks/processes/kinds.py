@@ -50,12 +50,14 @@ KINDS = {
 LOAD_NAMES = tuple(KINDS)
 # memberlist sends one packet per peer and round, so only large packets let it reach a high rate.
 TUNED_FOR_RATE = "COMPRESS=0 HANDOFF=65536 PACKET_SIZE=60000"
-# Two transmissions reach both peers of the three nodes in `rate`, and a third makes up for a dropped packet.
-TUNED_FOR_THREE = f"{TUNED_FOR_RATE} BROADCAST_INTERVAL=4 GOSSIP_NODES=4 RETRANSMIT=3"
-KINDS["memberlist-60kB"] = Recipe("memberlist", "memberlist, 60 kB", TUNED_FOR_THREE)
+# Two transmissions reach both peers of the three nodes in `rate`. Longer rounds sustain lower rates.
+TUNED_FOR_THREE = f"{TUNED_FOR_RATE} BROADCAST_INTERVAL=1 GOSSIP_NODES=4"
+KINDS["memberlist-60kB"] = Recipe("memberlist", "memberlist, 60 kB", f"{TUNED_FOR_THREE} RETRANSMIT=2")
+# A third transmission makes up for a lost packet.
+KINDS["memberlist-60kB-lossy"] = Recipe("memberlist", "memberlist, 60 kB, for loss", f"{TUNED_FOR_THREE} RETRANSMIT=3")
 # Among ten nodes, RETRANSMIT=3 means six transmissions. With four, a node would miss (5/9)^9 = 0.5% of the writes.
-# Ten nodes exhaust two cores, so rounds of 20 ms sustain a higher rate than rounds of 10 ms.
-TUNED_FOR_TEN = f"{TUNED_FOR_RATE} BROADCAST_INTERVAL=20 GOSSIP_NODES=6 RETRANSMIT=3"
+# Ten nodes exhaust two cores, so they need the longest rounds that keep the lag within its limit.
+TUNED_FOR_TEN = f"{TUNED_FOR_RATE} BROADCAST_INTERVAL=30 GOSSIP_NODES=6 RETRANSMIT=3"
 KINDS["memberlist-60kB-ten"] = Recipe("memberlist", "memberlist, 60 kB, for ten", TUNED_FOR_TEN)
 # Each round copies the store, so a store of 30,000 keys needs a longer interval.
 KINDS["chitchat-70ms"] = Recipe("chitchat", "chitchat, 70 ms", "BROADCAST_INTERVAL=70")
