@@ -1,7 +1,7 @@
 //! Decides how long datagrams are handled in a row, before the socket is read again.
 //!
-//! A node that is behind examines each datagram that it reads. Under a flood, that could take nearly
-//! all of its time, so reading and sorting get at most half.
+//! A node that is behind examines each datagram that it reads. Under a flood, that could take
+//! nearly all of its time, so reading and sorting get at most half.
 
 use std::time::{Duration, Instant};
 

@@ -170,7 +170,7 @@ pub(super) fn run(matches: &ArgMatches, output: impl Write) -> Result<io::Result
         return CliError::exit_like(status).map(Ok);
     }
 
-    // A blocked log must not keep these from renewing a key, passing on a signal or updating a file.
+    // A blocked log must not hold up a key's renewal, a forwarded signal or a file's update.
     if matches!(action, Action::Register(_) | Action::Follow(_)) {
         queue_reports();
     }

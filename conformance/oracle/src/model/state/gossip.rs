@@ -47,7 +47,7 @@ impl Gossip {
         self.last_broadcast
     }
 
-    /// The most broadcast datagrams that one member has sent since the node's last broadcast.
+    /// How many broadcast datagrams the busiest member has sent since the node's last broadcast.
     pub fn most_echoes(&self) -> usize {
         self.echoes.values().copied().max().unwrap_or(0)
     }
